@@ -76,7 +76,7 @@ func (c *change) count(ctx context.Context, pl *changePlan) (*heddlev1.Operation
 	sum.Incomplete = planned.GetMore()
 	sum.Repeats = planned.GetRepeats()
 	sum.PassedOver = 0
-	sum.Notes = planned.GetNotes()
+	sum.Notes, sum.Summary = planned.GetNotes(), planned.GetSummary()
 	sum.StartedRuns = planned.GetStartedRuns()
 	sum.InDoubt, sum.Omitted, sum.RetryWarning = planned.GetInDoubt(), planned.GetOmitted(), planned.GetRetryWarning()
 	c.addRefusals(sum, pl)
@@ -101,18 +101,38 @@ func (c *change) addRefusals(sum *heddlev1.OperationServiceCountResponse, pl *ch
 	}
 }
 
-// sayNotes prints the engine's notes and the command's hints.
+// sayNotes prints the engine's notes and the command's hints. A preview ends with the engine's summary.
 func (c *change) sayNotes(count *heddlev1.OperationServiceCountResponse, isPreview bool) {
 	c.hasSaidNotes = true
 	c.p.say(count.GetNotes()...)
 	if c.hints != nil {
 		c.p.say(c.hints(count, isPreview)...)
 	}
+	if isPreview {
+		c.saySummary(count.GetSummary())
+	}
+}
+
+// saySummary prints the same lines as the admin page's dialog. summary may be nil.
+func (c *change) saySummary(summary *heddlev1.PlanSummary) {
+	say := func(label, text string) {
+		if text != "" {
+			c.p.sayf("%-9s %s", label, text)
+		}
+	}
+	say("will run:", summary.GetRuns())
+	say("omitted:", summary.GetOmits())
+	for _, risk := range summary.GetRisks() {
+		say("risk:", risk)
+	}
 }
 
 // sumOfPlans adds up the plans of the ids.
 func (c *change) sumOfPlans(pl *changePlan, plans []*heddlev1.Plan) *heddlev1.OperationServiceCountResponse {
 	sum := &heddlev1.OperationServiceCountResponse{}
+	if len(plans) == 1 { // summaries cannot be added up
+		sum.Summary = plans[0].GetSummary()
+	}
 	for i, p := range plans {
 		sum.Jobs += p.GetJobs()
 		sum.Repeats += p.GetRepeats()
@@ -170,6 +190,9 @@ func (c *change) countSelections(ctx context.Context, pl *changePlan) (*heddlev1
 		sum.RetryWarning = cmp.Or(sum.GetRetryWarning(), n.GetRetryWarning())
 		sum.PassedOver += n.GetPassedOver()
 		sum.Notes = append(sum.Notes, n.GetNotes()...)
+		if len(pl.selections) == 1 {
+			sum.Summary = n.GetSummary()
+		}
 	}
 	if len(pl.selections) > 1 && c.action != heddlev1.Action_ACTION_DELETE {
 		sum.Workflows = 0 // one workflow may have been counted for each of its batches

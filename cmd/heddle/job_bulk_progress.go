@@ -11,7 +11,6 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
-	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -19,11 +18,11 @@ import (
 	"github.com/heddle-io/heddle/internal/protocol/header"
 )
 
-// updatePollInterval is how often the command asks how far the engine is with large batches.
+// updatePollInterval is how often the command asks whether the engine has finished with large batches.
 const updatePollInterval = time.Second
 
-// followLargeBatches shows on a terminal how far the engine has carried a change through the large batches of one run, until it
-// is done. Elsewhere, it only says that the engine is still working. The change does not depend on this, so errors are ignored.
+// followLargeBatches waits on a terminal until the engine has carried a change through the large batches of one
+// run. Elsewhere, it only says that the engine is still working. The change does not depend on this, so errors are ignored.
 func (c *change) followLargeBatches(ctx context.Context, pl *changePlan) {
 	if len(pl.named) != 1 || c.p.quiet || c.action == heddlev1.Action_ACTION_DELETE {
 		return
@@ -35,11 +34,10 @@ func (c *change) followLargeBatches(ctx context.Context, pl *changePlan) {
 	line := c.p.progressLine()
 	defer line.Clear()
 	for {
-		members := runOrNil(ctx, c.e, id).GetMembersToUpdate()
-		if members == 0 {
+		if runOrNil(ctx, c.e, id).GetMembersToUpdate() == 0 {
 			return
 		}
-		text := "the engine is updating about " + when.Number(int64(members)) + " more jobs"
+		const text = "the engine is still updating the run's jobs"
 		if !c.p.canAsk {
 			c.p.say(text + "; to see the progress: " + c.p.commandLine("show", c.p.shortID(id)))
 			return

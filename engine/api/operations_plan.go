@@ -49,6 +49,7 @@ func (s *operationService) Plan(ctx context.Context, req *connect.Request[heddle
 				Jobs: plan.Jobs, More: plan.More, Repeats: plan.TotalRepeats(), CancelsTakenBack: plan.Retry.CancelsTakenBack,
 				RetryWarning: plan.Retry.Warning(), InDoubt: plan.Retry.InDoubt, Omitted: plan.Retry.Omitted.Total(), Results: plan.Retry.Results,
 				StartedRuns: plan.StartedRuns, Resolved: plan.Resolved, Cards: cards, RepeatsNote: plan.RepeatsNote(),
+				Summary: summaryOf(command, plan, cards),
 			})
 		}
 	}
@@ -59,6 +60,14 @@ func (s *operationService) Plan(ctx context.Context, req *connect.Request[heddle
 		}
 	}
 	return connect.NewResponse(res), nil
+}
+
+// summaryOf returns the summary of a retry or rerun, and nil for other commands.
+func summaryOf(command *heddlev1.PlannedCommand, plan *model.Plan, cards []*heddlev1.PlannedCard) *heddlev1.PlanSummary {
+	if command.GetRetry() == nil && command.GetRerun() == nil {
+		return nil
+	}
+	return plan.Summary(plan.Extent(cards))
 }
 
 // isCommandRefusal reports whether a well-formed command does not apply to its node. That is a

@@ -11,11 +11,14 @@ type Preview struct {
 	Selections []JobSelection
 	// Decided are the nodes that the command handles or omits itself. A selection of a batch's members excludes them.
 	Decided []int32
+	// MayGrow is true if more jobs may run: a producer or an open batch can add them, or more can fail before the command is sent.
+	MayGrow bool
 }
 
 // PlannedJob is a job that would run.
 type PlannedJob struct {
 	Node         int32
+	IsFlow       bool
 	HasSucceeded bool
 	// OnlyAfterFailure is true if the job is skipped when the work before it succeeds.
 	OnlyAfterFailure bool

@@ -68,24 +68,28 @@ const (
 	numOmissions
 )
 
-// omissionTexts has the noun and the rest of the description for each reason.
-var omissionTexts = [numOmissions]struct{ noun, rest string }{
-	OmittedInDoubt:       {"email", " that " + errcode.MayHaveBeenDelivered},
-	OmittedResolved:      {"job", " that somebody has resolved"},
-	OmittedTolerated:     {"tolerated failure", ""},
-	OmittedHandled:       {"failure", " that a flow has handled or may still handle"},
-	OmittedUndone:        {"flow", " whose compensation is over (such a flow can only start over)"},
-	OmittedCancelled:     {"job", " of cancelled work"},
-	OmittedBehindFailure: {"job", " downstream of a failure that is not selected (repair that failure first, or the whole run)"},
+// omissionTexts has the noun and the rest of the description for each reason. A summary omits the advice.
+var omissionTexts = [numOmissions]struct{ noun, rest, advice string }{
+	OmittedInDoubt:       {"email", " that " + errcode.MayHaveBeenDelivered, ""},
+	OmittedResolved:      {"job", " that somebody has resolved", ""},
+	OmittedTolerated:     {"tolerated failure", "", ""},
+	OmittedHandled:       {"failure", " that a flow has handled or may still handle", ""},
+	OmittedUndone:        {"flow", " whose compensation is over", " (such a flow can only start over)"},
+	OmittedCancelled:     {"job", " of cancelled work", ""},
+	OmittedBehindFailure: {"job", " downstream of a failure that is not selected", " (repair that failure first, or the whole run)"},
 }
 
 // Describe returns the description of so many jobs that are omitted for this reason.
 func (o Omission) Describe(jobs int64) string {
+	return o.describeBriefly(jobs) + omissionTexts[o].advice
+}
+
+func (o Omission) describeBriefly(jobs int64) string {
 	return countOf(jobs, omissionTexts[o].noun) + omissionTexts[o].rest
 }
 
 // AdviceForDoubts says how a run gets past omitted emails that may have been delivered.
-const AdviceForDoubts = "look them up in your mail server's log, dismiss those that were delivered, and retry the others explicitly"
+const AdviceForDoubts = "look them up in your mail server's log, count those that were delivered as succeeded (dismiss), and retry the others explicitly"
 
 // Omissions counts the omitted jobs by reason.
 type Omissions [numOmissions]int64
@@ -99,11 +103,16 @@ func (o *Omissions) Total() (jobs int64) {
 }
 
 // String lists the reasons with their counts.
-func (o *Omissions) String() string {
+func (o *Omissions) String() string { return o.list(Omission.Describe) }
+
+// short is like String, without advice.
+func (o *Omissions) short() string { return o.list(Omission.describeBriefly) }
+
+func (o *Omissions) list(describe func(Omission, int64) string) string {
 	var parts []string
 	for reason, count := range o {
 		if count > 0 {
-			parts = append(parts, Omission(reason).Describe(count))
+			parts = append(parts, describe(Omission(reason), count))
 		}
 	}
 	return strings.Join(parts, ", ")

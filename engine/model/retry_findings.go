@@ -17,6 +17,8 @@ type RetryFindings struct {
 	Results []*heddlev1.RetryResult
 	// Omitted counts the jobs that the request covers, but that are not retried.
 	Omitted Omissions
+	// HasBlockingDoubts is true if a run cannot succeed without the omitted emails in doubt, even if the retry succeeds.
+	HasBlockingDoubts bool
 	// InDoubt counts the retried emails that may have been delivered. InDoubtJobs has the IDs of the first few.
 	InDoubt     int64
 	InDoubtJobs Names
@@ -139,7 +141,7 @@ func (f *RetryFindings) selectionNotes() (notes []string) {
 	if f.Omitted.Total() > 0 {
 		notes = append(notes, fmt.Sprintf("The retry omits %s.", &f.Omitted))
 	}
-	if f.Omitted[OmittedInDoubt] > 0 {
+	if f.HasBlockingDoubts {
 		notes = append(notes, "The omitted emails still count as failures, and can keep the run from continuing: "+AdviceForDoubts+".")
 	}
 	if len(f.FromCalls) > 0 {
@@ -177,12 +179,12 @@ func (f *RetryFindings) Notes() []string {
 		notes = append(notes, fmt.Sprintf("The batch is back within its failure tolerance, so it also resumes %s that it had stopped.", countOf(f.ResumedMembers, "member")))
 	}
 	if f.StoppedMembers > 0 {
-		notes = append(notes, fmt.Sprintf("The batch still exceeds its failure tolerance, so it does not resume %s that it has stopped. Retry or dismiss its other failures to resume them.", countOf(f.StoppedMembers, "member")))
+		notes = append(notes, fmt.Sprintf("The batch still exceeds its failure tolerance, so it does not resume %s that it has stopped. To resume them, retry its other failures, or count them as succeeded (dismiss).", countOf(f.StoppedMembers, "member")))
 	}
 	if f.OvertakenRuns > 0 {
 		notes = append(notes, fmt.Sprintf("For %s, a later run of the schedule has succeeded in the meantime. A schedule's last result comes from the run that"+
 			" succeeded most recently, so an old result (from stored steps or a dismissal) could overwrite the newer one and make "+
-			"the next run repeat work. To avoid that, retry with the fresh option, dismiss without a result, or give up the run.", countOf(f.OvertakenRuns, "run")))
+			"the next run repeat work. To avoid that, retry with the fresh option, count the job as succeeded (dismiss) without a result, or give up the run.", countOf(f.OvertakenRuns, "run")))
 	}
 	notes = append(notes, f.outOfDateNotes()...)
 	notes = append(notes, f.Continuations.Notes()...)

@@ -111,11 +111,16 @@ type FailedContinuations struct {
 	Repaired OtherRuns
 }
 
+func (c *FailedContinuations) notRepaired() OtherRuns {
+	left := OtherRuns{ids: maps.Clone(c.ids)}
+	left.remove(c.Repaired)
+	return left
+}
+
 // Notes returns the warning about the continuations, if there is one.
 func (c *FailedContinuations) Notes() (notes []string) {
 	const search = "search for failed and cancelled jobs with kind:heddle.ended."
-	left := OtherRuns{ids: maps.Clone(c.ids)}
-	left.remove(c.Repaired)
+	left := c.notRepaired()
 	if c.More {
 		notes = append(notes, "Too many runs wait for this work (SubmitAfter, Ended) to check them all. A repair does not resume those that have already failed. To find them, "+search)
 	}

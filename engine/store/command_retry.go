@@ -43,6 +43,9 @@ func (s *Store) Retry(ctx context.Context, reign model.Reign, id uid.Workflow, r
 		if err == nil && plan.More {
 			err = r.completeLargePlan(db.New(s.server.Read), plan)
 		}
+		if plan.Preview != nil && slices.ContainsFunc(r.request.Nodes, r.canGainFailures) {
+			plan.Preview.MayGrow = true
+		}
 	}
 	if findings != nil {
 		r.describeSelection(findings)
@@ -51,6 +54,12 @@ func (s *Store) Retry(ctx context.Context, reign model.Reign, id uid.Workflow, r
 		}
 	}
 	return jobs, effects, err
+}
+
+// canGainFailures reports whether a node is an unfinished batch, in which more jobs can fail after the plan was made.
+func (r *runRetry) canGainFailures(id dag.ID) bool {
+	node := r.nodeOf(id)
+	return node.IsBatch && node.State != dag.Ended
 }
 
 // prepareCommand checks the options that only a command has, and decides the retry.
@@ -90,7 +99,7 @@ func (r *runRetry) refusalOfCommand() error {
 	switch goneOn, hasGoneOn := errors.AsType[*dag.GoneOnError](refusal); {
 	case r.omitted.Total() > 0 && (isOmission(refusal) || errors.As(refusal, &dag.NothingToRetryError{})):
 		err := fmt.Errorf("%w: nothing is left to retry after omitting %s", model.ErrRefused, &r.omitted)
-		if r.omitted[model.OmittedInDoubt] > 0 {
+		if r.hasBlockingDoubts {
 			return fmt.Errorf("%w; to get past those emails, %s", err, model.AdviceForDoubts)
 		}
 		return err

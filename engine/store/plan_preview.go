@@ -18,6 +18,8 @@ func (g *graph) preview() *model.Preview {
 		}
 		hasLaterSteps := node.PendingReset.Exists() && node.PendingReset != was.PendingReset
 		runsAgain := !node.IsBatch && !node.LeftOut && (change.Reset || node.RetryOwed && !was.RetryOwed)
+		addsJobs := node.Producer && runsAgain || hasLaterSteps && node.Producers.Total > 0 || node.IsBatch && node.Open && was.State == dag.Ended
+		preview.MayGrow = preview.MayGrow || addsJobs && !isSkipped(node.ID)
 		switch shown := g.outermostFlowOr(node.ID); {
 		case hasLaterSteps && shown == node.ID:
 			preview.Selections = append(preview.Selections, model.JobSelection{
@@ -25,7 +27,7 @@ func (g *graph) preview() *model.Preview {
 			})
 		case hasLaterSteps || runsAgain:
 			hasSucceeded := planned[shown].HasSucceeded || runsAgain && !node.Wait && was.Outcome == dag.Succeeded
-			planned[shown] = model.PlannedJob{Node: int32(shown), HasSucceeded: hasSucceeded, OnlyAfterFailure: isSkipped(shown)}
+			planned[shown] = model.PlannedJob{Node: int32(shown), IsFlow: g.rows[shown].before.Flow, HasSucceeded: hasSucceeded, OnlyAfterFailure: isSkipped(shown)}
 		}
 	}
 	for _, job := range planned {

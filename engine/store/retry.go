@@ -41,6 +41,8 @@ type runRetry struct {
 	// omittedBatches are the batches that stay cancelled.
 	omittedBatches []dag.ID
 	omitted        model.Omissions
+	// hasBlockingDoubts is true if the run cannot succeed without the omitted emails in doubt.
+	hasBlockingDoubts bool
 	// refused says why nodes of the request, or targets, are not retried.
 	refused map[dag.ID]error
 

@@ -64,6 +64,7 @@ func (r *runRetry) describeSelection(findings *model.RetryFindings) {
 	for reason, jobs := range r.omitted {
 		findings.Omitted[reason] += jobs
 	}
+	findings.HasBlockingDoubts = findings.HasBlockingDoubts || r.hasBlockingDoubts
 	for _, rewind := range r.rewinds {
 		findings.FromCalls.Add(rewind.description)
 	}

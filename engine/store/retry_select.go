@@ -405,7 +405,7 @@ func (r *runRetry) applyOmissions() {
 			remaining = append(remaining, job.id)
 		}
 	}
-	r.selectedJobs = len(remaining)
+	r.selectedJobs, r.hasBlockingDoubts = len(remaining), r.omitsBlockingDoubts(covered)
 	if r.request.Recommended {
 		r.targets = remaining
 	}

@@ -168,6 +168,55 @@ func TestARepairReportsWhichStoppedMembersResume(t *testing.T) {
 	}
 }
 
+func TestOnlyEmailsThatBlockARunGetAdvice(t *testing.T) {
+	s := openStore(t)
+	reign := newReign(t, s)
+	for _, c := range []struct {
+		name, graph, events, nodes string
+		blocks                     bool
+	}{
+		{"tolerated", "A%1(a doubt) r<A", "a+ doubt- r-", "", false},
+		{"tolerated, and nothing to retry", "A%1(a doubt)", "a+ doubt-", "", false},
+		{"tolerated after the retry", "A%1(a b doubt)", "a- b- doubt-", "", false},
+		{"tolerated by an outer batch", "A%1(B(doubt a) C(c))", "doubt- a+ c-", "", false},
+		{"no tolerance", "A(a doubt)", "a- doubt-", "", true},
+		{"no tolerance, and nothing to retry", "A(a doubt)", "a+ doubt-", "", true},
+		{"too many in doubt", "A%1(a doubt doubter)", "a- doubt- doubter-", "", true},
+		{"other failures are not selected", "A%1(B(a doubt) c)", "a- doubt- c-", "B", true},
+		{"on hold", "A%9(doubt^ b<doubt) c", "doubt- c-", "", true},
+	} {
+		for _, retry := range []model.Retry{{Recommended: true}, {SkipInDoubt: true}} {
+			scene := newRetryScene(t, s, reign, c.graph, c.events, 0)
+			retry.Nodes = scene.nodes(c.nodes)
+			var plan model.Plan
+			_, _, err := s.Retry(model.WithPlan(t.Context(), &plan), reign, scene.id, retry, nil)
+			said := fmt.Sprint(plan.Notes(), err)
+			if !strings.Contains(said, "may have been delivered") || strings.Contains(said, model.AdviceForDoubts) != c.blocks {
+				t.Errorf("%s, recommended %t: %s", c.name, retry.Recommended, said)
+			}
+		}
+	}
+}
+
+func TestAPlanSaysHowManyJobsWillRun(t *testing.T) {
+	s := openStore(t)
+	reign := newReign(t, s)
+	for _, c := range []struct{ name, graph, events, nodes, want string }{
+		{"skipped jobs count, failure branches do not", "B(a b) r<B f<B:f", "a- b- f+", "", "3 jobs"},
+		{"more can fail", "B(a b c)", "a- b-", "", "at least 2 jobs"},
+		{"one job of an unfinished run", "B(a b c)", "a- b-", "a", "1 job"},
+		{"a finished batch of an unfinished run", "B(a b) c", "a- b-", "B", "2 jobs"},
+	} {
+		scene := newRetryScene(t, s, reign, c.graph, c.events, 0)
+		var plan model.Plan
+		_, _, err := s.Retry(model.WithPlan(t.Context(), &plan), reign, scene.id, model.Retry{Recommended: true, Nodes: scene.nodes(c.nodes)}, nil)
+		scene.ok(err)
+		if got := plan.Extent(nil).String(); got != c.want {
+			t.Errorf("%s: %q, want %q", c.name, got, c.want)
+		}
+	}
+}
+
 func TestAnOmittedJobStaysResolved(t *testing.T) {
 	s := openStore(t)
 	scene := newRetryScene(t, s, newReign(t, s), "a b", "c:a b-", 0)

@@ -74,12 +74,18 @@ func (v *Views) CountOperation(ctx context.Context, req *heddlev1.OperationServi
 		Omitted:         findings.Omitted.Total(),
 		RetryWarning:    findings.Warning(),
 	}
+	action := req.GetAction()
+	// In a workflow, the jobs that were skipped because of the retried ones run too.
+	extent := model.Extent{Jobs: counts.jobs, AreFlows: action == heddlev1.Action_ACTION_RETRY_FROM, AtLeast: counts.more || counts.workflows > 0}
 	if req.GetRecommended() && counts.workflows > 0 && frozen.GetFilter().GetWorkflowId() == "" {
-		note, err := check.noteOfRuns(ctx, counts.jobsOfGraphs)
+		var note string
+		note, extent.Runs, err = check.noteOfRuns(ctx, counts.jobsOfGraphs)
 		res.Notes = slices.Insert(res.Notes, 0, note)
-		return res, err
 	}
-	if action := req.GetAction(); !none && (action == heddlev1.Action_ACTION_CANCEL || action == heddlev1.Action_ACTION_DELETE) {
+	if counts.jobs > 0 && (action == heddlev1.Action_ACTION_RETRY || action == heddlev1.Action_ACTION_RETRY_FROM) {
+		res.Summary = check.plan.Summary(extent)
+	}
+	if !none && (action == heddlev1.Action_ACTION_CANCEL || action == heddlev1.Action_ACTION_DELETE) {
 		err = v.addStartedRuns(ctx, action, frozen, counts.runs, res)
 	}
 	return res, err

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -134,13 +135,13 @@ func (d *dryRun) addUnchecked(job uid.Job) {
 // maxRunsNamed is how many runs the plan of a recommended repair names.
 const maxRunsNamed = 10
 
-// noteOfRuns names the workflows with the most jobs to retry.
-func (d *dryRun) noteOfRuns(ctx context.Context, jobsOf map[uid.Workflow]int64) (string, error) {
+// noteOfRuns names the workflows with the most jobs to retry, in a note and by their names alone.
+func (d *dryRun) noteOfRuns(ctx context.Context, jobsOf map[uid.Workflow]int64) (note string, names model.Names, err error) {
 	ids := slices.SortedFunc(maps.Keys(jobsOf), func(a, b uid.Workflow) int { return cmp.Or(cmp.Compare(jobsOf[b], jobsOf[a]), uid.Compare(a, b)) })
 	ids = ids[:min(len(ids), maxRunsNamed)]
 	workflows, err := d.v.readDB.NamesOfWorkflows(ctx, ids)
 	if err != nil {
-		return "", err
+		return "", nil, err
 	}
 	nameOf := map[uid.Workflow]string{}
 	for _, w := range workflows {
@@ -157,11 +158,12 @@ func (d *dryRun) noteOfRuns(ctx context.Context, jobsOf map[uid.Workflow]int64) 
 			run = fmt.Sprintf("%d in %q (%s)", jobsOf[id], name, id)
 		}
 		runs = append(runs, run)
+		names.Add(strconv.Quote(cmp.Or(nameOf[id], id.String())))
 	}
 	if len(jobsOf) > len(ids) {
 		runs = append(runs, fmt.Sprintf("and more, in %d runs altogether", len(jobsOf)))
 	}
-	return "Jobs to retry, by run: " + strings.Join(runs, ", ") + ".", err
+	return "Jobs to retry, by run: " + strings.Join(runs, ", ") + ".", names, err
 }
 
 // withoutSettledCalls removes the calls whose outcomes their flows may have acted on. The planner

@@ -80,7 +80,7 @@ func TestARetryAfterARefundNeedsConfirmation(t *testing.T) {
 	for _, id := range []string{refunded, refunded + "/parcels", refunded + "/parcels/part2", order(heddle.Failed, partArgs{9})} {
 		s.want(s.line("show "+id), exitDone, " --recommended\n")
 		s.want(s.line("explain "+id), exitDone, " --recommended\n")
-		s.want(s.heddle("n\n", "retry", id, "--recommended"), exitRefused, warning, "[y/N]")
+		s.want(s.heddle("n\n", "retry", id, "--recommended"), exitRefused, warning, "will run: ", `risk:     does not revert "refund"`, "[y/N]")
 	}
 	s.want(s.line("retry --dry-run workflow:"+refunded), exitDone, warning)
 	_, preview, _ := strings.Cut(s.line("show "+s.runToEnd(sell.Job(false))).out, "failed job; to see what an explicit retry would do: heddle ")

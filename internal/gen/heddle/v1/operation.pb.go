@@ -579,7 +579,9 @@ type OperationServiceCountResponse struct {
 	Omitted      int64  `protobuf:"varint,24,opt,name=omitted,proto3" json:"omitted,omitempty"`
 	// True if the engine could not examine all of the work, so that `notes`, `repeats` and `retry_warning` may be
 	// incomplete. Ask the user to confirm such a retry or dismissal.
-	Incomplete    bool `protobuf:"varint,25,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	Incomplete bool `protobuf:"varint,25,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
+	// As in Plan.
+	Summary       *PlanSummary `protobuf:"bytes,26,opt,name=summary,proto3" json:"summary,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -710,6 +712,13 @@ func (x *OperationServiceCountResponse) GetIncomplete() bool {
 		return x.Incomplete
 	}
 	return false
+}
+
+func (x *OperationServiceCountResponse) GetSummary() *PlanSummary {
+	if x != nil {
+		return x.Summary
+	}
+	return nil
 }
 
 // StartedRuns lists runs that the selected runs started, directly or indirectly, but that will not be cancelled or
@@ -1336,7 +1345,9 @@ type OperationServicePlanRequest struct {
 	Commands []*PlannedCommand `protobuf:"bytes,1,rep,name=commands,proto3" json:"commands,omitempty"`
 	// If not 0, the plans of retries and reruns have `cards`. They match a GraphRequest with this value and `hide_replaced`.
 	// Engines up to 0.7.0 reject this field in JSON.
-	MaxCards      int32 `protobuf:"varint,2,opt,name=max_cards,json=maxCards,proto3" json:"max_cards,omitempty"`
+	MaxCards int32 `protobuf:"varint,2,opt,name=max_cards,json=maxCards,proto3" json:"max_cards,omitempty"`
+	// As in GraphRequest. It applies to `cards`.
+	MergeBatches  bool `protobuf:"varint,3,opt,name=merge_batches,json=mergeBatches,proto3" json:"merge_batches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1383,6 +1394,13 @@ func (x *OperationServicePlanRequest) GetMaxCards() int32 {
 		return x.MaxCards
 	}
 	return 0
+}
+
+func (x *OperationServicePlanRequest) GetMergeBatches() bool {
+	if x != nil {
+		return x.MergeBatches
+	}
+	return false
 }
 
 // PlannedCommand is a request to evaluate without executing it.
@@ -1659,7 +1677,9 @@ type Plan struct {
 	// The graph cards whose jobs would run, ordered by group. Empty if the work is too large to plan.
 	Cards []*PlannedCard `protobuf:"bytes,12,rep,name=cards,proto3" json:"cards,omitempty"`
 	// The entry of `notes` that states how many succeeded jobs would run again, if there is one.
-	RepeatsNote   string `protobuf:"bytes,13,opt,name=repeats_note,json=repeatsNote,proto3" json:"repeats_note,omitempty"`
+	RepeatsNote string `protobuf:"bytes,13,opt,name=repeats_note,json=repeatsNote,proto3" json:"repeats_note,omitempty"`
+	// Set for a retry or rerun. Engines up to 0.8.0 do not set it.
+	Summary       *PlanSummary `protobuf:"bytes,14,opt,name=summary,proto3" json:"summary,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1792,6 +1812,95 @@ func (x *Plan) GetRepeatsNote() string {
 	return ""
 }
 
+func (x *Plan) GetSummary() *PlanSummary {
+	if x != nil {
+		return x.Summary
+	}
+	return nil
+}
+
+// PlanSummary describes a retry or rerun in short phrases for people. The plan's `notes` have the details.
+type PlanSummary struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What would run, such as "at least 62 jobs".
+	Runs string `protobuf:"bytes,1,opt,name=runs,proto3" json:"runs,omitempty"`
+	// What would be omitted, such as "4 tolerated failures". Empty if nothing would be.
+	Omits string `protobuf:"bytes,2,opt,name=omits,proto3" json:"omits,omitempty"`
+	// What could do harm, with one phrase for each risk.
+	Risks []string `protobuf:"bytes,3,rep,name=risks,proto3" json:"risks,omitempty"`
+	// The number in `runs`. For a single command, it includes the skipped jobs that would run for the first time.
+	Jobs int64 `protobuf:"varint,4,opt,name=jobs,proto3" json:"jobs,omitempty"`
+	// True if more jobs may run, for example because a producer adds them, or because more may fail before the retry.
+	AtLeast       bool `protobuf:"varint,5,opt,name=at_least,json=atLeast,proto3" json:"at_least,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlanSummary) Reset() {
+	*x = PlanSummary{}
+	mi := &file_heddle_v1_operation_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlanSummary) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlanSummary) ProtoMessage() {}
+
+func (x *PlanSummary) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_operation_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlanSummary.ProtoReflect.Descriptor instead.
+func (*PlanSummary) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{18}
+}
+
+func (x *PlanSummary) GetRuns() string {
+	if x != nil {
+		return x.Runs
+	}
+	return ""
+}
+
+func (x *PlanSummary) GetOmits() string {
+	if x != nil {
+		return x.Omits
+	}
+	return ""
+}
+
+func (x *PlanSummary) GetRisks() []string {
+	if x != nil {
+		return x.Risks
+	}
+	return nil
+}
+
+func (x *PlanSummary) GetJobs() int64 {
+	if x != nil {
+		return x.Jobs
+	}
+	return 0
+}
+
+func (x *PlanSummary) GetAtLeast() bool {
+	if x != nil {
+		return x.AtLeast
+	}
+	return false
+}
+
 // PlannedCard counts the jobs on one graph card that a command would run. A flow counts as one job.
 type PlannedCard struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -1809,7 +1918,7 @@ type PlannedCard struct {
 
 func (x *PlannedCard) Reset() {
 	*x = PlannedCard{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[18]
+	mi := &file_heddle_v1_operation_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1821,7 +1930,7 @@ func (x *PlannedCard) String() string {
 func (*PlannedCard) ProtoMessage() {}
 
 func (x *PlannedCard) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[18]
+	mi := &file_heddle_v1_operation_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1834,7 +1943,7 @@ func (x *PlannedCard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlannedCard.ProtoReflect.Descriptor instead.
 func (*PlannedCard) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{18}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PlannedCard) GetGroup() int32 {
@@ -1919,7 +2028,7 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\tfrom_call\x18\x06 \x01(\tR\bfromCall\x12\x16\n" +
 	"\x06signal\x18\a \x01(\tR\x06signal\x12 \n" +
 	"\vrecommended\x18\b \x01(\bR\vrecommended\x12\"\n" +
-	"\rskip_in_doubt\x18\t \x01(\bR\vskipInDoubt\"\xcd\x03\n" +
+	"\rskip_in_doubt\x18\t \x01(\bR\vskipInDoubt\"\xff\x03\n" +
 	"\x1dOperationServiceCountResponse\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x03R\x04jobs\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x1c\n" +
@@ -1938,7 +2047,8 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\aomitted\x18\x18 \x01(\x03R\aomitted\x12\x1e\n" +
 	"\n" +
 	"incomplete\x18\x19 \x01(\bR\n" +
-	"incomplete\"L\n" +
+	"incomplete\x120\n" +
+	"\asummary\x18\x1a \x01(\v2\x16.heddle.v1.PlanSummaryR\asummary\"L\n" +
 	"\vStartedRuns\x12)\n" +
 	"\x04runs\x18\x01 \x03(\v2\x15.heddle.v1.StartedRunR\x04runs\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\"\\\n" +
@@ -1988,10 +2098,11 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"-\n" +
 	"\x1bOperationServiceStopRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x1e\n" +
-	"\x1cOperationServiceStopResponse\"q\n" +
+	"\x1cOperationServiceStopResponse\"\x96\x01\n" +
 	"\x1bOperationServicePlanRequest\x125\n" +
 	"\bcommands\x18\x01 \x03(\v2\x19.heddle.v1.PlannedCommandR\bcommands\x12\x1b\n" +
-	"\tmax_cards\x18\x02 \x01(\x05R\bmaxCards\"\x9c\x04\n" +
+	"\tmax_cards\x18\x02 \x01(\x05R\bmaxCards\x12#\n" +
+	"\rmerge_batches\x18\x03 \x01(\bR\fmergeBatches\"\x9c\x04\n" +
 	"\x0ePlannedCommand\x122\n" +
 	"\x06cancel\x18\x01 \x01(\v2\x18.heddle.v1.CancelRequestH\x00R\x06cancel\x12/\n" +
 	"\x05retry\x18\x02 \x01(\v2\x17.heddle.v1.RetryRequestH\x00R\x05retry\x125\n" +
@@ -2005,7 +2116,7 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x05rerun\x18\t \x01(\v2\x17.heddle.v1.RerunRequestH\x00R\x05rerunB\t\n" +
 	"\acommand\"E\n" +
 	"\x1cOperationServicePlanResponse\x12%\n" +
-	"\x05plans\x18\x01 \x03(\v2\x0f.heddle.v1.PlanR\x05plans\"\xda\x03\n" +
+	"\x05plans\x18\x01 \x03(\v2\x0f.heddle.v1.PlanR\x05plans\"\x8c\x04\n" +
 	"\x04Plan\x12\x18\n" +
 	"\arefused\x18\x01 \x01(\tR\arefused\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12\x12\n" +
@@ -2021,7 +2132,14 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	" \x01(\x03R\aomitted\x120\n" +
 	"\aresults\x18\v \x03(\v2\x16.heddle.v1.RetryResultR\aresults\x12,\n" +
 	"\x05cards\x18\f \x03(\v2\x16.heddle.v1.PlannedCardR\x05cards\x12!\n" +
-	"\frepeats_note\x18\r \x01(\tR\vrepeatsNote\"\x7f\n" +
+	"\frepeats_note\x18\r \x01(\tR\vrepeatsNote\x120\n" +
+	"\asummary\x18\x0e \x01(\v2\x16.heddle.v1.PlanSummaryR\asummary\"|\n" +
+	"\vPlanSummary\x12\x12\n" +
+	"\x04runs\x18\x01 \x01(\tR\x04runs\x12\x14\n" +
+	"\x05omits\x18\x02 \x01(\tR\x05omits\x12\x14\n" +
+	"\x05risks\x18\x03 \x03(\tR\x05risks\x12\x12\n" +
+	"\x04jobs\x18\x04 \x01(\x03R\x04jobs\x12\x19\n" +
+	"\bat_least\x18\x05 \x01(\bR\aatLeast\"\x7f\n" +
 	"\vPlannedCard\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x05R\x05group\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12\x18\n" +
@@ -2058,7 +2176,7 @@ func file_heddle_v1_operation_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_operation_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_heddle_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_heddle_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_heddle_v1_operation_proto_goTypes = []any{
 	(Action)(0),                           // 0: heddle.v1.Action
 	(*Selection)(nil),                     // 1: heddle.v1.Selection
@@ -2079,68 +2197,71 @@ var file_heddle_v1_operation_proto_goTypes = []any{
 	(*PlannedCommand)(nil),                // 16: heddle.v1.PlannedCommand
 	(*OperationServicePlanResponse)(nil),  // 17: heddle.v1.OperationServicePlanResponse
 	(*Plan)(nil),                          // 18: heddle.v1.Plan
-	(*PlannedCard)(nil),                   // 19: heddle.v1.PlannedCard
-	nil,                                   // 20: heddle.v1.OperationServiceStartRequest.HeadersEntry
-	(*JobFilter)(nil),                     // 21: heddle.v1.JobFilter
-	(*timestamppb.Timestamp)(nil),         // 22: google.protobuf.Timestamp
-	(*CancelRequest)(nil),                 // 23: heddle.v1.CancelRequest
-	(*RetryRequest)(nil),                  // 24: heddle.v1.RetryRequest
-	(*DismissRequest)(nil),                // 25: heddle.v1.DismissRequest
-	(*DeleteRequest)(nil),                 // 26: heddle.v1.DeleteRequest
-	(*JobServiceRunNowRequest)(nil),       // 27: heddle.v1.JobServiceRunNowRequest
-	(*JobServiceRetryWithRequest)(nil),    // 28: heddle.v1.JobServiceRetryWithRequest
-	(*DismissMarkRequest)(nil),            // 29: heddle.v1.DismissMarkRequest
-	(*GiveUpRequest)(nil),                 // 30: heddle.v1.GiveUpRequest
-	(*RerunRequest)(nil),                  // 31: heddle.v1.RerunRequest
-	(*RetryResult)(nil),                   // 32: heddle.v1.RetryResult
+	(*PlanSummary)(nil),                   // 19: heddle.v1.PlanSummary
+	(*PlannedCard)(nil),                   // 20: heddle.v1.PlannedCard
+	nil,                                   // 21: heddle.v1.OperationServiceStartRequest.HeadersEntry
+	(*JobFilter)(nil),                     // 22: heddle.v1.JobFilter
+	(*timestamppb.Timestamp)(nil),         // 23: google.protobuf.Timestamp
+	(*CancelRequest)(nil),                 // 24: heddle.v1.CancelRequest
+	(*RetryRequest)(nil),                  // 25: heddle.v1.RetryRequest
+	(*DismissRequest)(nil),                // 26: heddle.v1.DismissRequest
+	(*DeleteRequest)(nil),                 // 27: heddle.v1.DeleteRequest
+	(*JobServiceRunNowRequest)(nil),       // 28: heddle.v1.JobServiceRunNowRequest
+	(*JobServiceRetryWithRequest)(nil),    // 29: heddle.v1.JobServiceRetryWithRequest
+	(*DismissMarkRequest)(nil),            // 30: heddle.v1.DismissMarkRequest
+	(*GiveUpRequest)(nil),                 // 31: heddle.v1.GiveUpRequest
+	(*RerunRequest)(nil),                  // 32: heddle.v1.RerunRequest
+	(*RetryResult)(nil),                   // 33: heddle.v1.RetryResult
 }
 var file_heddle_v1_operation_proto_depIdxs = []int32{
-	21, // 0: heddle.v1.Selection.filter:type_name -> heddle.v1.JobFilter
+	22, // 0: heddle.v1.Selection.filter:type_name -> heddle.v1.JobFilter
 	0,  // 1: heddle.v1.Operation.action:type_name -> heddle.v1.Action
 	1,  // 2: heddle.v1.Operation.selection:type_name -> heddle.v1.Selection
-	22, // 3: heddle.v1.Operation.created_at:type_name -> google.protobuf.Timestamp
-	22, // 4: heddle.v1.Operation.finished_at:type_name -> google.protobuf.Timestamp
+	23, // 3: heddle.v1.Operation.created_at:type_name -> google.protobuf.Timestamp
+	23, // 4: heddle.v1.Operation.finished_at:type_name -> google.protobuf.Timestamp
 	0,  // 5: heddle.v1.OperationServiceCountRequest.action:type_name -> heddle.v1.Action
 	1,  // 6: heddle.v1.OperationServiceCountRequest.selection:type_name -> heddle.v1.Selection
 	5,  // 7: heddle.v1.OperationServiceCountResponse.started_runs:type_name -> heddle.v1.StartedRuns
-	6,  // 8: heddle.v1.StartedRuns.runs:type_name -> heddle.v1.StartedRun
-	0,  // 9: heddle.v1.OperationServiceStartRequest.action:type_name -> heddle.v1.Action
-	1,  // 10: heddle.v1.OperationServiceStartRequest.selection:type_name -> heddle.v1.Selection
-	20, // 11: heddle.v1.OperationServiceStartRequest.headers:type_name -> heddle.v1.OperationServiceStartRequest.HeadersEntry
-	2,  // 12: heddle.v1.OperationServiceStartResponse.operation:type_name -> heddle.v1.Operation
-	2,  // 13: heddle.v1.OperationServiceGetResponse.operation:type_name -> heddle.v1.Operation
-	2,  // 14: heddle.v1.OperationServiceListResponse.operations:type_name -> heddle.v1.Operation
-	16, // 15: heddle.v1.OperationServicePlanRequest.commands:type_name -> heddle.v1.PlannedCommand
-	23, // 16: heddle.v1.PlannedCommand.cancel:type_name -> heddle.v1.CancelRequest
-	24, // 17: heddle.v1.PlannedCommand.retry:type_name -> heddle.v1.RetryRequest
-	25, // 18: heddle.v1.PlannedCommand.dismiss:type_name -> heddle.v1.DismissRequest
-	26, // 19: heddle.v1.PlannedCommand.delete:type_name -> heddle.v1.DeleteRequest
-	27, // 20: heddle.v1.PlannedCommand.run_now:type_name -> heddle.v1.JobServiceRunNowRequest
-	28, // 21: heddle.v1.PlannedCommand.retry_with:type_name -> heddle.v1.JobServiceRetryWithRequest
-	29, // 22: heddle.v1.PlannedCommand.dismiss_mark:type_name -> heddle.v1.DismissMarkRequest
-	30, // 23: heddle.v1.PlannedCommand.give_up:type_name -> heddle.v1.GiveUpRequest
-	31, // 24: heddle.v1.PlannedCommand.rerun:type_name -> heddle.v1.RerunRequest
-	18, // 25: heddle.v1.OperationServicePlanResponse.plans:type_name -> heddle.v1.Plan
-	5,  // 26: heddle.v1.Plan.started_runs:type_name -> heddle.v1.StartedRuns
-	32, // 27: heddle.v1.Plan.results:type_name -> heddle.v1.RetryResult
-	19, // 28: heddle.v1.Plan.cards:type_name -> heddle.v1.PlannedCard
-	3,  // 29: heddle.v1.OperationService.Count:input_type -> heddle.v1.OperationServiceCountRequest
-	15, // 30: heddle.v1.OperationService.Plan:input_type -> heddle.v1.OperationServicePlanRequest
-	7,  // 31: heddle.v1.OperationService.Start:input_type -> heddle.v1.OperationServiceStartRequest
-	9,  // 32: heddle.v1.OperationService.Get:input_type -> heddle.v1.OperationServiceGetRequest
-	11, // 33: heddle.v1.OperationService.List:input_type -> heddle.v1.OperationServiceListRequest
-	13, // 34: heddle.v1.OperationService.Stop:input_type -> heddle.v1.OperationServiceStopRequest
-	4,  // 35: heddle.v1.OperationService.Count:output_type -> heddle.v1.OperationServiceCountResponse
-	17, // 36: heddle.v1.OperationService.Plan:output_type -> heddle.v1.OperationServicePlanResponse
-	8,  // 37: heddle.v1.OperationService.Start:output_type -> heddle.v1.OperationServiceStartResponse
-	10, // 38: heddle.v1.OperationService.Get:output_type -> heddle.v1.OperationServiceGetResponse
-	12, // 39: heddle.v1.OperationService.List:output_type -> heddle.v1.OperationServiceListResponse
-	14, // 40: heddle.v1.OperationService.Stop:output_type -> heddle.v1.OperationServiceStopResponse
-	35, // [35:41] is the sub-list for method output_type
-	29, // [29:35] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	19, // 8: heddle.v1.OperationServiceCountResponse.summary:type_name -> heddle.v1.PlanSummary
+	6,  // 9: heddle.v1.StartedRuns.runs:type_name -> heddle.v1.StartedRun
+	0,  // 10: heddle.v1.OperationServiceStartRequest.action:type_name -> heddle.v1.Action
+	1,  // 11: heddle.v1.OperationServiceStartRequest.selection:type_name -> heddle.v1.Selection
+	21, // 12: heddle.v1.OperationServiceStartRequest.headers:type_name -> heddle.v1.OperationServiceStartRequest.HeadersEntry
+	2,  // 13: heddle.v1.OperationServiceStartResponse.operation:type_name -> heddle.v1.Operation
+	2,  // 14: heddle.v1.OperationServiceGetResponse.operation:type_name -> heddle.v1.Operation
+	2,  // 15: heddle.v1.OperationServiceListResponse.operations:type_name -> heddle.v1.Operation
+	16, // 16: heddle.v1.OperationServicePlanRequest.commands:type_name -> heddle.v1.PlannedCommand
+	24, // 17: heddle.v1.PlannedCommand.cancel:type_name -> heddle.v1.CancelRequest
+	25, // 18: heddle.v1.PlannedCommand.retry:type_name -> heddle.v1.RetryRequest
+	26, // 19: heddle.v1.PlannedCommand.dismiss:type_name -> heddle.v1.DismissRequest
+	27, // 20: heddle.v1.PlannedCommand.delete:type_name -> heddle.v1.DeleteRequest
+	28, // 21: heddle.v1.PlannedCommand.run_now:type_name -> heddle.v1.JobServiceRunNowRequest
+	29, // 22: heddle.v1.PlannedCommand.retry_with:type_name -> heddle.v1.JobServiceRetryWithRequest
+	30, // 23: heddle.v1.PlannedCommand.dismiss_mark:type_name -> heddle.v1.DismissMarkRequest
+	31, // 24: heddle.v1.PlannedCommand.give_up:type_name -> heddle.v1.GiveUpRequest
+	32, // 25: heddle.v1.PlannedCommand.rerun:type_name -> heddle.v1.RerunRequest
+	18, // 26: heddle.v1.OperationServicePlanResponse.plans:type_name -> heddle.v1.Plan
+	5,  // 27: heddle.v1.Plan.started_runs:type_name -> heddle.v1.StartedRuns
+	33, // 28: heddle.v1.Plan.results:type_name -> heddle.v1.RetryResult
+	20, // 29: heddle.v1.Plan.cards:type_name -> heddle.v1.PlannedCard
+	19, // 30: heddle.v1.Plan.summary:type_name -> heddle.v1.PlanSummary
+	3,  // 31: heddle.v1.OperationService.Count:input_type -> heddle.v1.OperationServiceCountRequest
+	15, // 32: heddle.v1.OperationService.Plan:input_type -> heddle.v1.OperationServicePlanRequest
+	7,  // 33: heddle.v1.OperationService.Start:input_type -> heddle.v1.OperationServiceStartRequest
+	9,  // 34: heddle.v1.OperationService.Get:input_type -> heddle.v1.OperationServiceGetRequest
+	11, // 35: heddle.v1.OperationService.List:input_type -> heddle.v1.OperationServiceListRequest
+	13, // 36: heddle.v1.OperationService.Stop:input_type -> heddle.v1.OperationServiceStopRequest
+	4,  // 37: heddle.v1.OperationService.Count:output_type -> heddle.v1.OperationServiceCountResponse
+	17, // 38: heddle.v1.OperationService.Plan:output_type -> heddle.v1.OperationServicePlanResponse
+	8,  // 39: heddle.v1.OperationService.Start:output_type -> heddle.v1.OperationServiceStartResponse
+	10, // 40: heddle.v1.OperationService.Get:output_type -> heddle.v1.OperationServiceGetResponse
+	12, // 41: heddle.v1.OperationService.List:output_type -> heddle.v1.OperationServiceListResponse
+	14, // 42: heddle.v1.OperationService.Stop:output_type -> heddle.v1.OperationServiceStopResponse
+	37, // [37:43] is the sub-list for method output_type
+	31, // [31:37] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_operation_proto_init() }
@@ -2167,7 +2288,7 @@ func file_heddle_v1_operation_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_operation_proto_rawDesc), len(file_heddle_v1_operation_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   20,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -4752,6 +4752,8 @@ export interface OperationServiceCountResponse {
    * incomplete. Ask the user to confirm such a retry or dismissal.
    */
   incomplete?: boolean;
+  /** As in Plan. */
+  summary?: PlanSummary;
 }
 
 /**
@@ -4921,6 +4923,22 @@ export interface Plan {
   cards?: PlannedCard[];
   /** The entry of `notes` that states how many succeeded jobs would run again, if there is one. */
   repeatsNote?: string;
+  /** Set for a retry or rerun. Engines up to 0.8.0 do not set it. */
+  summary?: PlanSummary;
+}
+
+/** PlanSummary describes a retry or rerun in short phrases for people. The plan's `notes` have the details. */
+export interface PlanSummary {
+  /** What would run, such as "at least 62 jobs". */
+  runs?: string;
+  /** What would be omitted, such as "4 tolerated failures". Empty if nothing would be. */
+  omits?: string;
+  /** What could do harm, with one phrase for each risk. */
+  risks?: string[];
+  /** The number in `runs`. For a single command, it includes the skipped jobs that would run for the first time. */
+  jobs?: Int64;
+  /** True if more jobs may run, for example because a producer adds them, or because more may fail before the retry. */
+  atLeast?: boolean;
 }
 
 /** PlannedCard counts the jobs on one graph card that a command would run. A flow counts as one job. */
