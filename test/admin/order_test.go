@@ -40,6 +40,8 @@ func TestASkippedCompensationIsExplainedAndFinished(t *testing.T) {
 
 	p := open(t, s.url, "/workflows/"+run.ID(), wide)
 	p.act("Retry failed")
+	p.sees(`can leave the compensation "refunds" half done`)
+	p.click("Details")
 	p.sees(`half-done compensation will be skipped if the work before it succeeds: "refunds"`)
 	p.agree("Retry the failures of order?")
 	p.sees("will run again")
@@ -54,7 +56,7 @@ func TestASkippedCompensationIsExplainedAndFinished(t *testing.T) {
 	p.visit("/workflows/" + run.ID())
 	p.click("Finish it")
 	p.agree("Finish refunds?")
-	p.sees("1 job of refunds will run")
+	p.sees("The rest of refunds will run")
 	p.misses("Incomplete:")
 	s.ended(run, heddle.Succeeded)
 }

@@ -106,7 +106,7 @@ func TestTheOfferedRepairsRepeatNoReminder(t *testing.T) {
 
 	p := open(t, s.url, "/workflows/"+run.ID(), wide)
 	p.press("main button.primary")
-	p.sees("To retry omitted jobs anyway")
+	p.sees("Will run 1 job Omitted 1 tolerated failure", `Risk Leaves "report" out of date`)
 	p.looked("repair-recommended")
 	p.agree("Retry the failures of winter?")
 	s.repeated("broken reminder")
@@ -136,7 +136,7 @@ func TestEmailsInDoubtAreResentOnlyOnRequest(t *testing.T) {
 	p.sees("Skip 1 email that may have been delivered")
 	p.until(`document.querySelector("dialog[open] button[type=submit]").disabled`)
 	p.click("Skip 1 email")
-	p.sees("would then arrive twice")
+	p.sees("Resends 1 email that may have been delivered")
 	p.looked("repair-in-doubt")
 	p.agree("Retry everything that failed in spring?")
 	s.repeated("broken", "doubtful")
@@ -159,8 +159,9 @@ func TestAHealthyRunCanOnlyBeRetriedExplicitly(t *testing.T) {
 	p := open(t, s.url, "/workflows/"+run.ID(), wide)
 	p.sees("3 tolerated failures")
 	p.highlightsNothing()
+	p.until(`[...document.querySelectorAll(".wf-do > .row > button")].map((b) => b.innerText.trim()).join() === "Pause,Cancel,More"`)
 	p.act("Retry explicitly")
-	p.sees("Skip 1 email")
+	p.sees("Skip 1 email", "Run at least 2 jobs")
 	if err := run.GiveUp(t.Context(), "offers/broken but resolved"); err != nil { // while the dialog is open
 		t.Fatal(err)
 	}

@@ -138,7 +138,7 @@ func TestAChainIsOneFlow(t *testing.T) {
 	p.agree("Cancel the flow subscription-ben?")
 	p.act("Delete")
 	p.agree("The whole flow is removed")
-	p.sees("Deleted subscription-ben, with all 4 runs", "No jobs yet", "heddle submit", "A flow in Go")
+	p.sees("Deleted subscription-ben, with all 4 runs", "No jobs yet", "heddle submit", "A graph in Go", "A flow in Go")
 }
 
 // Support sees who stands where, and repairs many flows at once.

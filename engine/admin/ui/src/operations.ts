@@ -104,6 +104,8 @@ export interface Extent {
   warning: string;
   /** What else the engine has to say. */
   notes: string[];
+  /** The short form of the notes of a retry. */
+  summary: Plan["summary"];
 }
 
 /** The options of an action that change its count. */
@@ -137,9 +139,9 @@ export async function extentOf(action: Bulk, selection: Selection, how: Counted 
     notes: [
       ...(tagged > 0 ? [`This includes ${countText(tagged, "workflow")} with that tag.`] : []),
       ...(counted.notes ?? []),
-      ...(how.recommended && counted.omitted ? [OMITTED_HINT] : []),
       ...startedNotes(counted.startedRuns),
     ],
+    summary: counted.summary,
     inDoubt: Number(counted.inDoubt ?? 0),
     spared: Number(counted.spared ?? 0),
     warning: Number(counted.openMarks ?? 0) > 0 ? `This removes ${plural(Number(counted.openMarks), "flow")} whose work might still need to be undone. ` : "",
@@ -156,8 +158,6 @@ export interface BulkSettings {
   /** A retry takes only the jobs that are part of their run's recommended repair. */
   recommended?: boolean;
 }
-
-const OMITTED_HINT = "To retry omitted jobs anyway, select them in the job list.";
 
 /** Retries all jobs of a cause, including those that the recommended repair would omit. */
 export function explicitBulkRetry(filter: JobFilter): Action {
@@ -223,8 +223,8 @@ export async function startBulk(action: Bulk, chosen: Selection, settings: BulkS
   }
 }
 
-function planOfExtent({ jobs, tagged, spared, inDoubt, notes }: Extent): Plan {
-  return { notes, ...(inDoubt > 0 ? { inDoubt: String(inDoubt) } : {}), ...(jobs + tagged + spared === 0 ? { refused: "no jobs are left with these options" } : {}) };
+function planOfExtent({ jobs, tagged, spared, inDoubt, notes, summary }: Extent): Plan {
+  return { notes, ...(summary ? { summary } : {}), ...(inDoubt > 0 ? { inDoubt: String(inDoubt) } : {}), ...(jobs + tagged + spared === 0 ? { refused: "no jobs are left with these options" } : {}) };
 }
 
 /** What a deletion does to the earlier runs of flows, as a sentence behind another. */

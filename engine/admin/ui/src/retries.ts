@@ -2,7 +2,6 @@
 import { allHaveLevel, ORDER } from "./ability.ts";
 import { confirm, type Option, type Options, type Question } from "./components/dialog.tsx";
 import { toast } from "./components/toast.tsx";
-import { plural } from "./format.ts";
 import type { Plan, RetryRequest } from "./gen/api.ts";
 import { skipInDoubtIn, withSkipInDoubt } from "./indoubt.ts";
 import { actionWithQuestion, nodeAddress, noteIn, perform, type Action } from "./perform.ts";
@@ -15,7 +14,7 @@ type Naming = Pick<Action, "label" | "effect" | "isSecondary">;
 
 interface RetryQuestion extends Question {
   /** The text of the toast after the engine has retried some jobs. */
-  outcome: (jobs: number) => string;
+  outcome: string;
 }
 
 export const EXPLICIT_RETRY = "Retry explicitly";
@@ -42,7 +41,7 @@ export function jobRetries(t: Target): Action[] {
     repairs: t.workflowId,
     action: "Retry",
     options: [downstream],
-    outcome: (jobs) => (jobs === 1 ? `${t.label} will run again` : `${plural(jobs, "job")} of ${t.label} will run again`),
+    outcome: `${t.label} will run again`,
   };
   if (t.state === "cancelled") return [explicitRetry(t, resume, resuming(t, question))];
   return [recommendedRepair(t, question), explicitRetry(t, explicit("Retries even a tolerated or resolved failure, and can reset downstream jobs"), question)];
@@ -55,7 +54,7 @@ export function groupRetries(t: GroupTarget): Action[] {
     repairs: t.workflowId,
     action: "Retry",
     options: [downstream],
-    outcome: (jobs) => `${plural(jobs, "job")} of ${t.label} will run again`,
+    outcome: `The retried jobs of ${t.label} will run again`,
   };
   if (t.state === "cancelled" || (t.state !== "failed" && t.failed === 0)) return [explicitRetry(t, resume, resuming(t, question), [skipResolved])];
   const repair = recommendedRepair(t, {
@@ -74,7 +73,7 @@ export function flowRetries(t: Target): Action[] {
     text: `The flow continues, and repeats the unsuccessful calls that it has not handled. ${onlyUndoes}`,
     action: "Retry",
     options: t.node === 0 ? [] : [downstream],
-    outcome: () => `${t.label} continues`,
+    outcome: `${t.label} continues`,
   };
   if (t.trouble?.mark === "MARK_UNDO_FAILED") {
     question = {
@@ -82,7 +81,7 @@ export function flowRetries(t: Target): Action[] {
       title: `Retry the compensation of ${t.label}?`,
       text: "The flow continues its compensation. The original work is not retried.",
       action: "Retry compensation",
-      outcome: () => `${t.label} continues its compensation`,
+      outcome: `${t.label} continues its compensation`,
     };
   } else if (t.state === "cancelled") {
     const text = `The flow continues as if it had never been cancelled, even if you have reverted its work manually. ${onlyUndoes}`;
@@ -97,7 +96,7 @@ export function runAnyway(t: NamedNode): Action {
     text: "It runs although its start condition no longer holds. Work that has succeeded is not repeated.",
     action: "Run anyway",
     repairs: t.workflowId,
-    outcome: (jobs) => `${plural(jobs, "job")} of ${t.label} will run`,
+    outcome: `${t.label} will run`,
   });
 }
 
@@ -108,7 +107,7 @@ export function finishIncomplete(t: NamedNode): Action {
     text: "Its remaining work runs, even if its start condition no longer holds. Work that has succeeded is not repeated.",
     action: "Finish it",
     repairs: t.workflowId,
-    outcome: (jobs) => `${plural(jobs, "job")} of ${t.label} will run`,
+    outcome: `The rest of ${t.label} will run`,
   });
 }
 
@@ -143,11 +142,7 @@ export function restartFlow(t: NamedNode, fromCall: string, isStandalone: boolea
 /** The only retry that can be highlighted. It has no options. */
 function recommendedRepair(t: Target & Partial<GroupTarget>, question: RetryQuestion): Action {
   const request = { ...nodeAddress(t), recommended: true };
-  const planWithHint = async (_: Options, signal: AbortSignal): Promise<Plan> => {
-    const plan = await planOf({ retry: request }, signal, true);
-    const hint = `To retry omitted jobs anyway, choose "${EXPLICIT_RETRY}" under More, or select them in the job list.`;
-    return plan.omitted ? { ...plan, notes: [...(plan.notes ?? []), hint] } : plan;
-  };
+  const plan = (_: Options, signal: AbortSignal): Promise<Plan> => planOf({ retry: request }, signal, true);
   // The count is rounded, so that an outage does not cause a dry run for each failure.
   const situation = `${t.state} ${Math.round(4 * Math.log2(1 + (t.failed ?? 0)))}`;
   return {
@@ -155,7 +150,7 @@ function recommendedRepair(t: Target & Partial<GroupTarget>, question: RetryQues
     command: "retry",
     effect: "Retries the failures that keep the run from succeeding",
     repair: { request, situation, explainsRefusal: t.state === "failed" && !t.isResolved },
-    run: () => void confirmAndRetry(t, { ...question, options: [], plan: planWithHint }, () => request),
+    run: () => void confirmAndRetry(t, { ...question, options: [], plan }, () => request),
   };
 }
 
@@ -190,7 +185,7 @@ async function confirmAndRetry(t: NamedNode, question: RetryQuestion, request: (
       if (!jobs) return { warning: notes.join(" ") || `Nothing of ${t.label} runs again` };
       const unseen = notes.filter((note) => !shown.includes(note)); // an incomplete plan lacks some warnings
       if (unseen.length > 0) toast(unseen.join(" "), "error");
-      return question.outcome(jobs);
+      return question.outcome;
     },
   );
 }

@@ -10,8 +10,8 @@ export { argsFault, compact, distinctFields, indented } from "./args.ts";
 export { now, thisInstant } from "./clock.ts";
 export { ActionBar, advisedOf, More, useOffered } from "./components/actions.tsx";
 export { BulkBar, tickableRowsOf, tickedOf, TagActions } from "./components/bulk.tsx";
-export { answerQuestion, confirm, Dialog, graphRunId, isPreviewing, PlanNotes, previewedPlan, Questions } from "./components/dialog.tsx";
-export { ErrorText, firstLine } from "./components/failure.tsx";
+export { answerQuestion, confirm, Dialog, graphRunId, isPreviewing, previewedPlan, Questions } from "./components/dialog.tsx";
+export { errorOfGroup, ErrorText, firstLine } from "./components/failure.tsx";
 export { Field, useSettled } from "./components/field.tsx";
 export { Fold } from "./components/fold.tsx";
 export { Holds, TimeLeft, useForecast } from "./components/forecast.tsx";
@@ -21,6 +21,7 @@ export { JsonView, parseJson, escapeDirectionMarks } from "./components/json.tsx
 export { NameFilter } from "./components/namefilter.tsx";
 export { Failure, Loading, Notice, errorSentence } from "./components/notice.tsx";
 export { NewRowsButton, Pager, Searching } from "./components/pager.tsx";
+export { PlanNotes } from "./components/plannotes.tsx";
 export { Share } from "./components/progress.tsx";
 export { conditionText, DeadEdgeTag } from "./components/relatives.tsx";
 export { Chips, TokenSearch } from "./components/search.tsx";

@@ -39,7 +39,10 @@ export function ActionBar({ actions, label = "Actions", small }: { actions: Acti
   const offered = actions.filter((a) => !a.repair || (plan && !plan.refused));
   // The next advice takes the place of a repair only if the engine has refused that repair.
   const best = advisedOf(actions)?.repair && !plan ? undefined : advisedOf(offered);
-  const shown = best ? [best] : actions.length > MAX_PLAIN_BUTTONS && actions.some((a) => a.effect) ? [] : offered.filter((a) => !a.isSecondary);
+  const plain = offered.filter((a) => !a.isSecondary);
+  // An unfinished run that needs no repair keeps the buttons that it had before its first failure.
+  const counted = repair && !repair.explainsRefusal ? plain : actions;
+  const shown = best ? [best] : counted.length > MAX_PLAIN_BUTTONS && actions.some((a) => a.effect) ? [] : plain;
   const size = small ? "small" : "";
   return (
     <div class="row" role="group" aria-label={label} ref={bar}>

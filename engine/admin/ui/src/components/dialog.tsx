@@ -1,11 +1,11 @@
 import { computed, signal } from "@preact/signals";
 import type { ComponentChildren, JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { capital } from "../format.ts";
 import type { Plan } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { confirmationOf } from "../plan.ts";
 import { Field } from "./field.tsx";
+import { PlanNotes } from "./plannotes.tsx";
 import { toast } from "./toast.tsx";
 
 /** A question before something is done. */
@@ -152,7 +152,7 @@ function Ask({ question, isDocked }: { question: Question; isDocked: boolean }):
             <span class="grow">{labelOf(o)}</span>
           </label>
         ))}
-        <PlanNotes plan={isDocked && plan.cards ? { ...plan, notes: (plan.notes ?? []).filter((n) => n !== plan.repeatsNote) } : plan} error={planned.error} />
+        <PlanNotes plan={plan} error={planned.error} />
         {question.typed ? (
           <label class="field">Type {question.typed} to confirm
             <input value={typed} inputMode="numeric" autocomplete="off" onInput={(e) => setTyped(e.currentTarget.value)} />
@@ -164,18 +164,6 @@ function Ask({ question, isDocked }: { question: Question; isDocked: boolean }):
         </div>
       </form>
     </Dialog>
-  );
-}
-
-/** What the engine says that a command would do, or why it would refuse it. */
-export function PlanNotes({ plan: { notes = [], refused }, error }: { plan: Plan; error: Error | undefined }): JSX.Element | null {
-  if (notes.length === 0 && !refused && !error) return null;
-  return (
-    <ul class="notes" aria-label="What would happen" aria-live="polite">
-      {error ? <li class="warn-text">The engine could not check what this would do, so warnings may be missing: {error.message}</li> : null}
-      {refused ? <li class="warn-text">{capital(refused)}</li> : null}
-      {notes.map((text) => <li key={text}>{capital(text)}</li>)}
-    </ul>
   );
 }
 

@@ -5,7 +5,7 @@ import type { SubmitRequest } from "../gen/api.ts";
 import { go } from "../router.ts";
 import { base, call } from "../rpc.ts";
 
-/** What jobs and flows are, and how to submit the first. */
+/** What jobs, graphs and flows are, and how to submit the first. */
 export function Lesson(): JSX.Element {
   const at = location.origin + base.replace(/\/$/, "");
   const token = me.value?.name && me.value.name !== "anonymous" ? "export HEDDLE_TOKEN=...\n" : "";
@@ -42,6 +42,18 @@ Greet.Handle(w, func(ctx context.Context, name string) (string, error) {
 go w.Run(ctx)
 
 answer, err := Greet.Call(ctx, c, "world") // submit and wait`}</pre>
+      <h3>A graph in Go</h3>
+      <p>A workflow can be a graph (DAG) of jobs and batches. Each starts when its dependencies have finished, and this page draws them.</p>
+      <pre class="code" tabIndex={0} aria-label="A first graph in Go">{`wf := heddle.NewWorkflow("party")
+host := wf.Add(Greet.Job("host"))
+guests := wf.Batch("guests").After(host)
+for _, name := range []string{"Ada", "Alan", "Grace"} {
+	guests.Add(Greet.Job(name)) // these run in parallel
+}
+wf.Add(Greet.Job("everybody")).After(guests)
+wf.Add(Greet.Job("doctor")).After(guests.On(heddle.Failed)) // only after a failure
+
+party, err := c.Submit(ctx, wf)`}</pre>
       <h3>A flow in Go</h3>
       <p>A flow is a workflow that you write as one function. It calls jobs, and can wait for days without holding a worker.</p>
       <pre class="code" tabIndex={0} aria-label="A first flow in Go">{`var Welcome = heddle.NewFlowKind[string, string]("welcome").Versioned()

@@ -35,7 +35,7 @@ function OperationsPage(): JSX.Element {
         {() => (list.rows.length === 0 && !list.next ? (
           <div class="panel empty">
             <h2>{running ? "No operation is running" : "No operations yet"}</h2>
-            <p>An operation applies one action to many jobs. Select rows under <a href={href("/jobs")}>Jobs</a>, or all jobs that match a filter, and retry, cancel, dismiss, run or delete them. An operation works in chunks and can be stopped. Its record stays here.</p>
+            <p>An operation applies one action to many jobs. Select rows under <a href={href("/jobs")}>Jobs</a>, or all jobs that match a filter, and retry, cancel, run or delete them, or count them as succeeded. An operation works in chunks and can be stopped. Its record stays here.</p>
           </div>
         ) : (
           <div class="panel">

@@ -4,7 +4,7 @@ import { useRef, useState } from "preact/hooks";
 import { isOperator } from "../access.ts";
 import { argsFault, compact, indented } from "../args.ts";
 import { thisInstant } from "../clock.ts";
-import { PlanNotes } from "../components/dialog.tsx";
+import { PlanNotes } from "../components/plannotes.tsx";
 import { Field } from "../components/field.tsx";
 import { Loading, Notice } from "../components/notice.tsx";
 import { toast } from "../components/toast.tsx";
