@@ -1,5 +1,6 @@
 // Package layout makes the picture of a graph for the admin page. Group puts similar nodes on one card,
-// Picture.Merge joins cards if there are too many, and Picture.Place gives them positions.
+// Picture.MergeBatches joins batches of the same shape, Picture.Merge joins cards if there are too many,
+// and Picture.Place gives them positions.
 //
 // The functions are pure. They know the structure of a graph but not the states of its nodes, so a
 // picture stays valid until nodes are added.
@@ -61,6 +62,7 @@ type Merged string
 // The values of Merged, from the finest picture to the coarsest.
 const (
 	Unmerged      Merged = ""
+	ByShape       Merged = "shape" // by MergeBatches
 	ByRankAndKind Merged = "rank and kind"
 	ByRank        Merged = "rank"
 )
