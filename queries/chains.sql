@@ -72,6 +72,16 @@ SELECT t.workflow_id FROM tags t
                SELECT FROM finished_jobs f WHERE f.workflow_id = t.workflow_id AND f.node = 1 AND f.flags & FlagFlow() <> 0 OFFSET 0)
  ORDER BY t.workflow_id DESC LIMIT @max_rows;
 
+-- name: KeyedRunsBound :many
+SELECT workflow_id FROM keyed WHERE workflow_id < @id ORDER BY workflow_id DESC OFFSET @rows LIMIT 1;
+
+-- name: KeyedRunsBetween :many
+-- As LastRunsOfKey, for the unique keys that contain a text. It ignores the case of ASCII letters.
+SELECT d.workflow_id FROM keyed d
+ WHERE d.workflow_id < @id AND d.workflow_id >= @low_id AND d.run = d.workflow_id AND strpos(lower(d.key), lower((sqlc.arg(part)::text) COLLATE "C")) > 0
+   AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = d.workflow_id AND x.node = 1 AND x.continued_by IS NOT NULL OFFSET 0)
+ ORDER BY d.workflow_id DESC LIMIT @max_rows;
+
 -- name: LastRunsOfKey :many
 -- The runs that have had a unique key, without those that Again has ended.
 SELECT d.workflow_id FROM keyed d

@@ -107,6 +107,9 @@ func (v *Views) readBatch(ctx context.Context, id uid.Workflow, node int32) (*he
 		}
 	}
 	resp.Blockers, err = v.readBlockers(ctx, row, now)
+	if err == nil {
+		err = v.showBatchPaths(ctx, resp.GetBlockers()...)
+	}
 	return resp, err
 }
 

@@ -274,7 +274,8 @@ func (v *Views) groupByCause(ctx context.Context, found *failures) ([]*cause, er
 				Example: f.job.String(),
 				Uses:    uses,
 
-				CommonError: firstLine(f.error),
+				CommonError:  firstLine(f.error),
+				ExampleError: firstLine(f.error),
 			}}
 			byKey[key] = c
 			causes = append(causes, c)

@@ -68,6 +68,13 @@ func (v *Views) readRelatives(ctx context.Context, id uid.Job) (*heddlev1.JobSer
 			resp.After = append(resp.After, describeRelative(summary, self, int32(e.OnSet)))
 		}
 	}
+	paths := batchPathFields{}
+	for _, relative := range slices.Concat(resp.GetBefore(), resp.GetAfter()) {
+		paths.add(id.Workflow, summaries[relative.GetNode()].Batch, &relative.BatchPath)
+	}
+	if err := paths.fill(ctx, v.readDB); err != nil {
+		return nil, err
+	}
 	if len(up) == maxRelatives || len(down) == maxRelatives {
 		total, err := v.readDB.CountEdges(ctx, db.CountEdgesParams{WorkflowID: id.Workflow, Node: id.Node})
 		if err != nil {

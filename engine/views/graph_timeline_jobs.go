@@ -29,9 +29,12 @@ func (v *Views) readJobTimelines(ctx context.Context, w *shownWorkflow, nodes []
 		}
 	}
 	out := make([]*heddlev1.TimelineJob, 0, len(nodes))
+	paths := batchPathFields{}
 	for _, n := range nodes {
 		if n.batch != nil {
-			out = append(out, batchTimeline(n.batch))
+			timeline := batchTimeline(n.batch)
+			paths.add(w.id, n.batch.Parent, &timeline.BatchPath)
+			out = append(out, timeline)
 			continue
 		}
 		job, err := v.jobFromRow(ctx, n.job, w.now)
@@ -46,9 +49,11 @@ func (v *Views) readJobTimelines(ctx context.Context, w *shownWorkflow, nodes []
 		if isStartedFlow {
 			spans = flowSpans(job)
 		}
-		out = append(out, &heddlev1.TimelineJob{Node: n.number, Name: job.Name, Kind: job.Kind, State: job.State, Spans: spans})
+		timeline := &heddlev1.TimelineJob{Node: n.number, Name: job.Name, Kind: job.Kind, State: job.State, Spans: spans}
+		paths.add(w.id, job.GetBatch(), &timeline.BatchPath)
+		out = append(out, timeline)
 	}
-	return out, nil
+	return out, paths.fill(ctx, v.readDB)
 }
 
 func batchTimeline(b *db.Batch) *heddlev1.TimelineJob {

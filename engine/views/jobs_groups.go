@@ -54,6 +54,9 @@ func (v *Views) JobGroups(ctx context.Context, req *heddlev1.JobServiceGroupsReq
 		g := groups[k]
 		if g == nil {
 			g = &heddlev1.JobGroup{Key: k.key, Kind: k.kind, Example: uid.Job{Workflow: row.WorkflowID, Node: row.Node}.String()}
+			if by == "error" {
+				g.ExampleError = firstLine(shortError(row.Error))
+			}
 			groups[k] = g
 			resp.Groups = append(resp.Groups, g)
 		}

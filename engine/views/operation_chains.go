@@ -320,7 +320,7 @@ func (v *Views) findNewRuns(ctx context.Context, op *RunningOperation) ([]model.
 	if floor := (paging.Key{ID: uid.First(op.StartedAt.Add(-maxCommitDelay))}); floor.Compare(recent.floor) > 0 {
 		recent.floor = floor
 	}
-	routes, err := v.flowRoutesNamed(ctx, "", "")
+	routes, err := v.flowRoutesNamed(ctx, func(string) bool { return true })
 	recent.routes = slices.DeleteFunc(routes, func(r int32) bool { return !recent.allowsRoute(r) })
 	recent.anyRoute = false
 	if err != nil || len(recent.routes) == 0 {

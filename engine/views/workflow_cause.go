@@ -30,6 +30,18 @@ func (v *Views) showCauses(ctx context.Context, ids []uid.Workflow, workflows []
 	})
 }
 
+// maxCauseJobsInList bounds the search for the cause of each run in a list, which clients read repeatedly.
+const maxCauseJobsInList = 250
+
+// showCausesOfGraphs is showCauses for the workflows in a list that are not flows. It may miss the cause of a large one.
+func (v *Views) showCausesOfGraphs(ctx context.Context, rows []db.Workflow, workflows []*heddlev1.Workflow) error {
+	ids := make([]uid.Workflow, len(rows))
+	for i := range rows {
+		ids[i] = rows[i].ID
+	}
+	return v.searchCauses(ctx, ids, workflows, maxCauseJobsInList, func(w *heddlev1.Workflow) bool { return !w.GetFlow() })
+}
+
 // searchCauses is showCauses for the wanted workflows, among maxRead jobs of each.
 func (v *Views) searchCauses(ctx context.Context, ids []uid.Workflow, workflows []*heddlev1.Workflow, maxRead int32, isWanted func(*heddlev1.Workflow) bool) error {
 	params := db.FailedNodesParams{MaxRows: v.thresholds.CauseCandidates, MaxRead: maxRead}

@@ -243,11 +243,11 @@ func actionEvent(r *db.AuditEventsRow) sortableEvent {
 	}
 }
 
-// showEventNodes fills in the names and kinds of the nodes that events are about.
+// showEventNodes fills in the names, kinds and batch paths of the nodes that events are about.
 func (v *Views) showEventNodes(ctx context.Context, id uid.Workflow, all []sortableEvent) error {
 	var nodes []int32
 	for _, e := range all {
-		if (e.key.source == eventAttempt || e.key.source == eventAudit) && e.event.Node != 0 {
+		if e.event.Node != 0 {
 			nodes = append(nodes, e.event.Node)
 		}
 	}
@@ -260,17 +260,22 @@ func (v *Views) showEventNodes(ctx context.Context, id uid.Workflow, all []sorta
 	if err != nil {
 		return err
 	}
+	paths := batchPathFields{}
 	for _, e := range all {
+		summary := summaries[e.event.Node]
+		if summary != nil {
+			paths.add(id, summary.Batch, &e.event.BatchPath)
+		}
 		if e.route != 0 {
 			route, err := v.writer.Route(ctx, e.route)
 			if err != nil {
 				return err
 			}
 			e.event.Kind = route.Kind
-		} else if summary := summaries[e.event.Node]; summary != nil {
+		} else if summary != nil {
 			e.event.Name = summary.Name
 			e.event.Kind = summary.kind
 		}
 	}
-	return nil
+	return paths.fill(ctx, v.readDB)
 }

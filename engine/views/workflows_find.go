@@ -33,15 +33,11 @@ func (v *Views) findWorkflows(ctx context.Context, req *heddlev1.ListRequest, at
 	}
 	err := v.inSnapshot(ctx, func(q *db.Queries) error {
 		until := time.Now().Add(budget)
-		searches := searchesOfWorkflows(q, req, filter)
-		if req.GetWholeFlows() {
-			var err error
-			searches, err = v.wholeFlowSearches(ctx, req, filter, searches)
-			if err != nil {
-				return err
-			}
+		searches, err := v.searchesOfRuns(ctx, q, req, filter)
+		if err != nil {
+			return err
 		}
-		for _, search := range searches {
+		for i, search := range searches {
 			search.Position = workflowKey
 			if search.Bound == nil { // all rows of its index match, so the search needs no chunks
 				search.Bound = func(context.Context, paging.Key, int32) (paging.Key, bool, error) { return paging.Key{}, false, nil }
@@ -50,11 +46,18 @@ func (v *Views) findWorkflows(ctx context.Context, req *heddlev1.ListRequest, at
 				search = withoutKeepers(search)
 			}
 			search = searchInScope(ctx, v, stopAtFloor(search, floor), func(w *db.Workflow) uid.Workflow { return w.ID })
-			rows, next, err := search.Scan(ctx, at, size, until)
+			deadline := until
+			if req.GetSearch() != "" { // several of its searches scan, and the page ends where the slowest has stopped
+				deadline = time.Now().Add(time.Until(until) / time.Duration(len(searches)-i))
+			}
+			rows, next, err := search.Scan(ctx, at, size, deadline)
 			if err != nil {
 				return err
 			}
-			merged.Add(rows, next)
+			isKnown := func(w db.Workflow) bool {
+				return slices.ContainsFunc(merged.Rows, func(known db.Workflow) bool { return known.ID == w.ID })
+			}
+			merged.Add(slices.DeleteFunc(rows, isKnown), next)
 		}
 		return nil
 	})
@@ -84,17 +87,37 @@ func stopAtFloor(w workflowSearch, floor paging.Key) workflowSearch {
 	return w
 }
 
-// searchesOfWorkflows returns the searches whose merged results are the workflows that a request asks for.
+// searchesOfRuns returns the searches whose merged results are the runs that a request asks for. Several may find the same run.
+func (v *Views) searchesOfRuns(ctx context.Context, q *db.Queries, req *heddlev1.ListRequest, filter tables.StateSet) ([]workflowSearch, error) {
+	text := req.GetSearch()
+	searches := searchesOfWorkflows(q, req, filter)
+	if !req.GetWholeFlows() && text == "" {
+		return searches, nil
+	}
+	searches, err := v.wholeFlowSearches(ctx, req, filter, searches)
+	if err != nil || text == "" || req.GetUnique() != "" || req.GetTag() != "" {
+		return searches, err
+	}
+	other := &heddlev1.ListRequest{Name: req.GetName(), NameStart: req.GetNameStart(), WholeFlows: true}
+	byKey := v.keyPartSearch(text, workflowMatcher(other, filter))
+	other.Tag = text // the run of a series' row has its title as a tag
+	byTag, err := v.searchesOfRuns(ctx, q, other, filter)
+	return slices.Concat(byTag, searches, []workflowSearch{byKey}), err
+}
+
+// lowerASCIIPrefix returns the start of a text, up to its first letter that Postgres may lower differently from Go.
+func lowerASCIIPrefix(text string) string {
+	if i := strings.IndexFunc(text, func(r rune) bool { return r > '~' }); i >= 0 {
+		text = text[:i]
+	}
+	return strings.ToLower(text)
+}
+
+// searchesOfWorkflows returns the searches through the table workflows.
 func searchesOfWorkflows(q *db.Queries, req *heddlev1.ListRequest, filter tables.StateSet) []workflowSearch {
 	tag := req.GetTag()
-	start := strings.ToLower(req.GetNameStart())
-	// Postgres gets only the ASCII part of the prefix, since it may lower other letters differently from Go.
-	asciiPrefix := req.GetNameStart()
-	if i := strings.IndexFunc(asciiPrefix, func(r rune) bool { return r > '~' }); i >= 0 {
-		asciiPrefix = asciiPrefix[:i]
-	}
-	searches := indexSearchesOfWorkflows(q, req.GetName(), req.GetUnique(), strings.ToLower(asciiPrefix), filter)
-	if tag == "" && start == "" {
+	searches := indexSearchesOfWorkflows(q, req, filter)
+	if tag == "" && req.GetNameStart() == "" && req.GetSearch() == "" {
 		return searches
 	}
 	if tag != "" && req.GetUnique() == "" {
@@ -114,7 +137,8 @@ func searchesOfWorkflows(q *db.Queries, req *heddlev1.ListRequest, filter tables
 
 // indexSearchesOfWorkflows chooses the indexes for a list of workflows: that of the unique key, that of the
 // name, the whole table if succeeded workflows are wanted, or else one index for each state.
-func indexSearchesOfWorkflows(q *db.Queries, name, unique, start string, filter tables.StateSet) (searches []workflowSearch) {
+func indexSearchesOfWorkflows(q *db.Queries, req *heddlev1.ListRequest, filter tables.StateSet) (searches []workflowSearch) {
+	name, unique := req.GetName(), req.GetUnique()
 	if unique != "" {
 		return append(searches, workflowSearch{Between: func(ctx context.Context, from, _ paging.Key, limit int) ([]db.Workflow, error) {
 			return q.KeyedWorkflows(ctx, db.KeyedWorkflowsParams{
@@ -153,7 +177,8 @@ func indexSearchesOfWorkflows(q *db.Queries, name, unique, start string, filter 
 				return q.WorkflowsBetween(ctx, db.WorkflowsBetweenParams{
 					ID:       from.ID,
 					LowID:    low.ID,
-					Start:    start,
+					Start:    lowerASCIIPrefix(req.GetNameStart()),
+					Part:     lowerASCIIPrefix(req.GetSearch()),
 					Running:  filter.Running,
 					Outcomes: filter.Outcomes,
 					MaxRows:  int32(limit),
@@ -187,12 +212,18 @@ func boundOf(ids []uid.Workflow, err error) (paging.Key, bool, error) {
 
 // workflowMatcher returns a function that reports whether a row has the states, the name and the tag that a request asks for.
 func workflowMatcher(req *heddlev1.ListRequest, states tables.StateSet) func(*db.Workflow) bool {
-	tag := req.GetTag()
-	start := strings.ToLower(req.GetNameStart())
+	tag, matchesName := req.GetTag(), nameMatcher(req)
 	return func(w *db.Workflow) bool {
-		return states.Has(tables.BatchState(w.State, w.Outcome)) &&
-			(req.GetName() == "" || textOrEmpty(w.Name) == req.GetName()) &&
-			strings.HasPrefix(strings.ToLower(textOrEmpty(w.Name)), start) &&
+		return states.Has(tables.BatchState(w.State, w.Outcome)) && matchesName(textOrEmpty(w.Name)) &&
 			(tag == "" || slices.Contains(tagsIn(w.Headers), tag))
+	}
+}
+
+// nameMatcher returns a function that reports whether the name of a workflow or flow is one that a request asks for.
+func nameMatcher(req *heddlev1.ListRequest) func(string) bool {
+	exact, start, part := req.GetName(), strings.ToLower(req.GetNameStart()), strings.ToLower(req.GetSearch())
+	return func(name string) bool {
+		lower := strings.ToLower(name)
+		return (exact == "" || name == exact) && strings.HasPrefix(lower, start) && strings.Contains(lower, part)
 	}
 }

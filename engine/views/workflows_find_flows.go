@@ -18,7 +18,7 @@ import (
 // searches through the table workflows. They are not enough, since they lack the flows without a
 // child, and find every run of a chain.
 func (v *Views) wholeFlowSearches(ctx context.Context, req *heddlev1.ListRequest, states tables.StateSet, ofGraphs []workflowSearch) ([]workflowSearch, error) {
-	routes, err := v.flowRoutesNamed(ctx, req.GetName(), req.GetNameStart())
+	routes, err := v.flowRoutesNamed(ctx, nameMatcher(req))
 	if err != nil || len(routes) == 0 {
 		return ofGraphs, err
 	}
@@ -44,13 +44,12 @@ func (v *Views) wholeFlowSearches(ctx context.Context, req *heddlev1.ListRequest
 	return searches, nil
 }
 
-// flowRoutesNamed returns the routes of the flows that have a name, or whose name begins with a text. Either may be empty.
-func (v *Views) flowRoutesNamed(ctx context.Context, name, start string) ([]int32, error) {
+// flowRoutesNamed returns the routes of the flows whose name matches.
+func (v *Views) flowRoutesNamed(ctx context.Context, matches func(name string) bool) ([]int32, error) {
 	all, err := v.readDB.FlowKindRoutes(ctx, "")
 	var routes []int32
 	for _, r := range all {
-		kind := strings.TrimPrefix(r.Kind, flow.Prefix)
-		if (name == "" || kind == name) && strings.HasPrefix(strings.ToLower(kind), strings.ToLower(start)) {
+		if matches(strings.TrimPrefix(r.Kind, flow.Prefix)) {
 			routes = append(routes, r.ID)
 		}
 	}
@@ -95,6 +94,19 @@ func (v *Views) uniqueKeySearch(key string, matches func(*db.Workflow) bool) wor
 	return workflowSearch{
 		Between: v.rowsOfIDs(func(ctx context.Context, from, _ uid.Workflow, limit int32) ([]uid.Workflow, error) {
 			return v.readDB.LastRunsOfKey(ctx, db.LastRunsOfKeyParams{Key: key, ID: from, MaxRows: limit})
+		}),
+		Keep: func(w *db.Workflow) bool { return w.CreatedAt.Valid && matches(w) },
+	}
+}
+
+// keyPartSearch finds the graphs and the flows whose unique key contains a text.
+func (v *Views) keyPartSearch(part string, matches func(*db.Workflow) bool) workflowSearch {
+	return workflowSearch{
+		Bound: func(ctx context.Context, from paging.Key, rows int32) (paging.Key, bool, error) {
+			return boundOf(v.readDB.KeyedRunsBound(ctx, db.KeyedRunsBoundParams{ID: from.ID, Rows: rows}))
+		},
+		Between: v.rowsOfIDs(func(ctx context.Context, from, low uid.Workflow, limit int32) ([]uid.Workflow, error) {
+			return v.readDB.KeyedRunsBetween(ctx, db.KeyedRunsBetweenParams{Part: part, ID: from, LowID: low, MaxRows: limit})
 		}),
 		Keep: func(w *db.Workflow) bool { return w.CreatedAt.Valid && matches(w) },
 	}

@@ -37,7 +37,7 @@ func (v *Views) Workflows(ctx context.Context, req *heddlev1.ListRequest) (*hedd
 	if err := errors.Join(tables.CheckText("tag", req.GetTag(), tables.MaxNameBytes), tables.CheckText("name_start", req.GetNameStart(), tables.MaxNameBytes)); err != nil {
 		return nil, err
 	}
-	if err := errors.Join(tables.CheckTime("from", req.GetFrom()), tables.CheckTime("to", req.GetTo())); err != nil {
+	if err := errors.Join(tables.CheckText("search", req.GetSearch(), tables.MaxNameBytes), tables.CheckTime("from", req.GetFrom()), tables.CheckTime("to", req.GetTo())); err != nil {
 		return nil, err
 	}
 	found, next, err := v.findWorkflows(ctx, req, at, int(size), paging.Budget)
@@ -48,6 +48,11 @@ func (v *Views) Workflows(ctx context.Context, req *heddlev1.ListRequest) (*hedd
 	resp.Workflows, err = v.workflowsFromRows(ctx, found)
 	if err != nil {
 		return nil, fmt.Errorf("list workflows: %w", err)
+	}
+	if req.GetWithCauses() {
+		if err := v.showCausesOfGraphs(ctx, found, resp.GetWorkflows()); err != nil {
+			return nil, fmt.Errorf("list workflows: %w", err)
+		}
 	}
 	if req.GetHideInternals() {
 		if err := v.uncountRecords(ctx, found, resp.GetWorkflows()); err != nil {

@@ -120,6 +120,8 @@ func TestAFlowIsListedAndFoundAsOneThing(t *testing.T) {
 			}{
 				{state(), []string{paused.ID(), failed.ID(), chain}},
 				{&heddlev1.ListRequest{NameStart: strings.ToUpper(s.name)}, []string{paused.ID(), failed.ID(), chain}},
+				{&heddlev1.ListRequest{Search: strings.ToUpper(s.name)}, []string{paused.ID(), failed.ID(), chain}},
+				{&heddlev1.ListRequest{Search: tags[0]}, []string{paused.ID(), chain}},
 				{state(heddlev1.State_STATE_RUNNING), []string{paused.ID(), chain}},
 				{state(heddlev1.State_STATE_FAILED), []string{failed.ID()}},
 				{state(heddlev1.State_STATE_SUCCEEDED), nil},

@@ -362,6 +362,75 @@ func (q *Queries) InOpenChains(ctx context.Context, ids []uid.Workflow) ([]uid.W
 	return items, nil
 }
 
+const keyedRunsBetween = `-- name: KeyedRunsBetween :many
+SELECT d.workflow_id FROM keyed d
+ WHERE d.workflow_id < $1 AND d.workflow_id >= $2 AND d.run = d.workflow_id AND strpos(lower(d.key), lower(($3::text) COLLATE "C")) > 0
+   AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = d.workflow_id AND x.node = 1 AND x.continued_by IS NOT NULL OFFSET 0)
+ ORDER BY d.workflow_id DESC LIMIT $4
+`
+
+type KeyedRunsBetweenParams struct {
+	ID      uid.Workflow
+	LowID   uid.Workflow
+	Part    string
+	MaxRows int32
+}
+
+// As LastRunsOfKey, for the unique keys that contain a text. It ignores the case of ASCII letters.
+func (q *Queries) KeyedRunsBetween(ctx context.Context, arg KeyedRunsBetweenParams) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, keyedRunsBetween,
+		arg.ID,
+		arg.LowID,
+		arg.Part,
+		arg.MaxRows,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []uid.Workflow
+	for rows.Next() {
+		var workflow_id uid.Workflow
+		if err := rows.Scan(&workflow_id); err != nil {
+			return nil, err
+		}
+		items = append(items, workflow_id)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const keyedRunsBound = `-- name: KeyedRunsBound :many
+SELECT workflow_id FROM keyed WHERE workflow_id < $1 ORDER BY workflow_id DESC OFFSET $2 LIMIT 1
+`
+
+type KeyedRunsBoundParams struct {
+	ID   uid.Workflow
+	Rows int32
+}
+
+func (q *Queries) KeyedRunsBound(ctx context.Context, arg KeyedRunsBoundParams) ([]uid.Workflow, error) {
+	rows, err := q.db.Query(ctx, keyedRunsBound, arg.ID, arg.Rows)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []uid.Workflow
+	for rows.Next() {
+		var workflow_id uid.Workflow
+		if err := rows.Scan(&workflow_id); err != nil {
+			return nil, err
+		}
+		items = append(items, workflow_id)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const lastRunsOfKey = `-- name: LastRunsOfKey :many
 SELECT d.workflow_id FROM keyed d
  WHERE d.key = $1 AND d.run = d.workflow_id AND d.workflow_id < $2

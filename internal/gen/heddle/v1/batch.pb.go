@@ -736,7 +736,9 @@ type BatchServiceFailuresRequest struct {
 	// The batch's node number, or 0 for the whole workflow. Nested batches are included, but flow calls are not.
 	Node int32 `protobuf:"varint,2,opt,name=node,proto3" json:"node,omitempty"`
 	// As in JobFilter.
-	Card          *int32 `protobuf:"varint,3,opt,name=card,proto3,oneof" json:"card,omitempty"`
+	Card *int32 `protobuf:"varint,3,opt,name=card,proto3,oneof" json:"card,omitempty"`
+	// As in JobFilter.
+	MergeBatches  bool `protobuf:"varint,4,opt,name=merge_batches,json=mergeBatches,proto3" json:"merge_batches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -790,6 +792,13 @@ func (x *BatchServiceFailuresRequest) GetCard() int32 {
 		return *x.Card
 	}
 	return 0
+}
+
+func (x *BatchServiceFailuresRequest) GetMergeBatches() bool {
+	if x != nil {
+		return x.MergeBatches
+	}
+	return false
 }
 
 type BatchServiceFailuresResponse struct {
@@ -931,12 +940,13 @@ const file_heddle_v1_batch_proto_rawDesc = "" +
 	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12\x12\n" +
 	"\x04node\x18\x03 \x01(\x05R\x04node\x12&\n" +
 	"\x05state\x18\x04 \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12+\n" +
-	"\areasons\x18\x05 \x03(\v2\x11.heddle.v1.ReasonR\areasons\"t\n" +
+	"\areasons\x18\x05 \x03(\v2\x11.heddle.v1.ReasonR\areasons\"\x99\x01\n" +
 	"\x1bBatchServiceFailuresRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\x05R\x04node\x12\x17\n" +
-	"\x04card\x18\x03 \x01(\x05H\x00R\x04card\x88\x01\x01B\a\n" +
+	"\x04card\x18\x03 \x01(\x05H\x00R\x04card\x88\x01\x01\x12#\n" +
+	"\rmerge_batches\x18\x04 \x01(\bR\fmergeBatchesB\a\n" +
 	"\x05_card\"\xa2\x01\n" +
 	"\x1cBatchServiceFailuresResponse\x12/\n" +
 	"\x06groups\x18\x01 \x03(\v2\x17.heddle.v1.FailureGroupR\x06groups\x12!\n" +

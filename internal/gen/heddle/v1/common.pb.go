@@ -2093,8 +2093,11 @@ type Job struct {
 	StartedBy string `protobuf:"bytes,80,opt,name=started_by,json=startedBy,proto3" json:"started_by,omitempty"`
 	// The unique key of the `started_by` run, if it has one. Set only by JobService.Get.
 	StartedByUnique string `protobuf:"bytes,81,opt,name=started_by_unique,json=startedByUnique,proto3" json:"started_by_unique,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// The names of the enclosing batches and flows, outermost first and separated by "/", such as "import/part-7.csv".
+	// It is only for display, because it omits those without a name. Engines up to 0.8.0 do not set it.
+	BatchPath     string `protobuf:"bytes,82,opt,name=batch_path,json=batchPath,proto3" json:"batch_path,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Job) Reset() {
@@ -2515,6 +2518,13 @@ func (x *Job) GetStartedBy() string {
 func (x *Job) GetStartedByUnique() string {
 	if x != nil {
 		return x.StartedByUnique
+	}
+	return ""
+}
+
+func (x *Job) GetBatchPath() string {
+	if x != nil {
+		return x.BatchPath
 	}
 	return ""
 }
@@ -3038,7 +3048,9 @@ type Event struct {
 	Error   string `protobuf:"bytes,10,opt,name=error,proto3" json:"error,omitempty"`
 	Note    string `protobuf:"bytes,11,opt,name=note,proto3" json:"note,omitempty"`
 	// Who performed the action.
-	Author        string `protobuf:"bytes,12,opt,name=author,proto3" json:"author,omitempty"`
+	Author string `protobuf:"bytes,12,opt,name=author,proto3" json:"author,omitempty"`
+	// As in Job. Set only by WorkflowService.Events.
+	BatchPath     string `protobuf:"bytes,13,opt,name=batch_path,json=batchPath,proto3" json:"batch_path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3153,6 +3165,13 @@ func (x *Event) GetNote() string {
 func (x *Event) GetAuthor() string {
 	if x != nil {
 		return x.Author
+	}
+	return ""
+}
+
+func (x *Event) GetBatchPath() string {
+	if x != nil {
+		return x.BatchPath
 	}
 	return ""
 }
@@ -3370,7 +3389,7 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\vout_of_date\x18\b \x01(\x03R\toutOfDate\"d\n" +
 	"\x06Period\x12.\n" +
 	"\x04from\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04from\x12*\n" +
-	"\x02to\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02to\"\xc4\x0e\n" +
+	"\x02to\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02to\"\xe3\x0e\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
 	"\vworkflow_id\x18\x02 \x01(\tR\n" +
@@ -3439,7 +3458,9 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x06target\x18F \x01(\v2\x11.heddle.v1.TargetR\x06target\x12\x1d\n" +
 	"\n" +
 	"started_by\x18P \x01(\tR\tstartedBy\x12*\n" +
-	"\x11started_by_unique\x18Q \x01(\tR\x0fstartedByUnique\"\xe8\x01\n" +
+	"\x11started_by_unique\x18Q \x01(\tR\x0fstartedByUnique\x12\x1d\n" +
+	"\n" +
+	"batch_path\x18R \x01(\tR\tbatchPath\"\xe8\x01\n" +
 	"\bStanding\x12\x12\n" +
 	"\x04call\x18\x01 \x01(\tR\x04call\x12\x18\n" +
 	"\aundoing\x18\x02 \x01(\bR\aundoing\x12\x1a\n" +
@@ -3488,7 +3509,7 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\tundone_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\bundoneAt\x12\x1f\n" +
 	"\verror_codes\x18\b \x03(\tR\n" +
 	"errorCodes\x120\n" +
-	"\x14error_codes_complete\x18\t \x01(\bR\x12errorCodesComplete\"\xb1\x02\n" +
+	"\x14error_codes_complete\x18\t \x01(\bR\x12errorCodesComplete\"\xd0\x02\n" +
 	"\x05Event\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x12\n" +
 	"\x04what\x18\x02 \x01(\tR\x04what\x12\x12\n" +
@@ -3502,7 +3523,9 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x05error\x18\n" +
 	" \x01(\tR\x05error\x12\x12\n" +
 	"\x04note\x18\v \x01(\tR\x04note\x12\x16\n" +
-	"\x06author\x18\f \x01(\tR\x06author\"\xab\x01\n" +
+	"\x06author\x18\f \x01(\tR\x06author\x12\x1d\n" +
+	"\n" +
+	"batch_path\x18\r \x01(\tR\tbatchPath\"\xab\x01\n" +
 	"\n" +
 	"FormerArgs\x129\n" +
 	"\n" +

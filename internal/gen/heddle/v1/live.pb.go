@@ -139,7 +139,9 @@ type View struct {
 	// The cursor from the previous response. Only cards that have changed since then are sent. If 0, all cards are sent.
 	Since uint64 `protobuf:"varint,4,opt,name=since,proto3" json:"since,omitempty"`
 	// As in GraphRequest.
-	HideReplaced  bool `protobuf:"varint,5,opt,name=hide_replaced,json=hideReplaced,proto3" json:"hide_replaced,omitempty"`
+	HideReplaced bool `protobuf:"varint,5,opt,name=hide_replaced,json=hideReplaced,proto3" json:"hide_replaced,omitempty"`
+	// As in GraphRequest.
+	MergeBatches  bool `protobuf:"varint,6,opt,name=merge_batches,json=mergeBatches,proto3" json:"merge_batches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -205,6 +207,13 @@ func (x *View) GetSince() uint64 {
 func (x *View) GetHideReplaced() bool {
 	if x != nil {
 		return x.HideReplaced
+	}
+	return false
+}
+
+func (x *View) GetMergeBatches() bool {
+	if x != nil {
+		return x.MergeBatches
 	}
 	return false
 }
@@ -1492,7 +1501,9 @@ type FailureGroup struct {
 	// The recommended repair omits them. In an overview, either all jobs of a group are tolerated, or none.
 	Tolerated int64 `protobuf:"varint,11,opt,name=tolerated,proto3" json:"tolerated,omitempty"`
 	// The first line of the error, if it is identical for all jobs in the group.
-	CommonError   string `protobuf:"bytes,12,opt,name=common_error,json=commonError,proto3" json:"common_error,omitempty"`
+	CommonError string `protobuf:"bytes,12,opt,name=common_error,json=commonError,proto3" json:"common_error,omitempty"`
+	// The first line of the error of the `example` job.
+	ExampleError  string `protobuf:"bytes,13,opt,name=example_error,json=exampleError,proto3" json:"example_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1607,6 +1618,13 @@ func (x *FailureGroup) GetTolerated() int64 {
 func (x *FailureGroup) GetCommonError() string {
 	if x != nil {
 		return x.CommonError
+	}
+	return ""
+}
+
+func (x *FailureGroup) GetExampleError() string {
+	if x != nil {
+		return x.ExampleError
 	}
 	return ""
 }
@@ -1762,14 +1780,15 @@ var File_heddle_v1_live_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_live_proto_rawDesc = "" +
 	"\n" +
-	"\x14heddle/v1/live.proto\x12\theddle.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16heddle/v1/common.proto\x1a\x15heddle/v1/queue.proto\x1a\x18heddle/v1/workflow.proto\"\x9b\x01\n" +
+	"\x14heddle/v1/live.proto\x12\theddle.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16heddle/v1/common.proto\x1a\x15heddle/v1/queue.proto\x1a\x18heddle/v1/workflow.proto\"\xc0\x01\n" +
 	"\x04View\x12\x1a\n" +
 	"\boverview\x18\x01 \x01(\bR\boverview\x12\x1f\n" +
 	"\vworkflow_id\x18\x02 \x01(\tR\n" +
 	"workflowId\x12\x1b\n" +
 	"\tmax_cards\x18\x03 \x01(\x05R\bmaxCards\x12\x14\n" +
 	"\x05since\x18\x04 \x01(\x04R\x05since\x12#\n" +
-	"\rhide_replaced\x18\x05 \x01(\bR\fhideReplaced\">\n" +
+	"\rhide_replaced\x18\x05 \x01(\bR\fhideReplaced\x12#\n" +
+	"\rmerge_batches\x18\x06 \x01(\bR\fmergeBatches\">\n" +
 	"\x17LiveServiceWatchRequest\x12#\n" +
 	"\x04view\x18\x01 \x01(\v2\x0f.heddle.v1.ViewR\x04view\"B\n" +
 	"\x18LiveServiceWatchResponse\x12&\n" +
@@ -1880,7 +1899,7 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\arunning\x18\x03 \x01(\x03R\arunning\x12\x1c\n" +
 	"\tscheduled\x18\x04 \x01(\x03R\tscheduled\x12\x1c\n" +
 	"\tretryable\x18\x05 \x01(\x03R\tretryable\x12\x18\n" +
-	"\ablocked\x18\x06 \x01(\x03R\ablocked\"\x8b\x03\n" +
+	"\ablocked\x18\x06 \x01(\x03R\ablocked\"\xb0\x03\n" +
 	"\fFailureGroup\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12$\n" +
@@ -1894,7 +1913,8 @@ const file_heddle_v1_live_proto_rawDesc = "" +
 	"\x06filter\x18\n" +
 	" \x01(\v2\x14.heddle.v1.JobFilterR\x06filter\x12\x1c\n" +
 	"\ttolerated\x18\v \x01(\x03R\ttolerated\x12!\n" +
-	"\fcommon_error\x18\f \x01(\tR\vcommonError\"\x92\x01\n" +
+	"\fcommon_error\x18\f \x01(\tR\vcommonError\x12#\n" +
+	"\rexample_error\x18\r \x01(\tR\fexampleError\"\x92\x01\n" +
 	"\rWorkflowSight\x12/\n" +
 	"\bworkflow\x18\x01 \x01(\v2\x13.heddle.v1.WorkflowR\bworkflow\x12+\n" +
 	"\x05cards\x18\x02 \x03(\v2\x15.heddle.v1.CardCountsR\x05cards\x12#\n" +

@@ -34,7 +34,13 @@ type GraphRequest struct {
 	MaxCards int32 `protobuf:"varint,2,opt,name=max_cards,json=maxCards,proto3" json:"max_cards,omitempty"`
 	// If true, replaced nodes (see Job.replaced) are on no card. Like `max_cards`, this affects the numbers of the cards,
 	// so use the same value in related requests. Engines up to 0.7.0 reject this field in JSON.
-	HideReplaced  bool `protobuf:"varint,3,opt,name=hide_replaced,json=hideReplaced,proto3" json:"hide_replaced,omitempty"`
+	HideReplaced bool `protobuf:"varint,3,opt,name=hide_replaced,json=hideReplaced,proto3" json:"hide_replaced,omitempty"`
+	// If true, five or more sibling batches of the same shape share one card, and so do their corresponding jobs. This also
+	// affects the numbers of the cards. Engines up to 0.8.0 reject this field and `batch` in JSON.
+	MergeBatches bool `protobuf:"varint,4,opt,name=merge_batches,json=mergeBatches,proto3" json:"merge_batches,omitempty"`
+	// If not 0, the graph shows only the batch with this node number and its contents, at most 20,000 nodes. Other requests
+	// cannot refer to the cards of such a graph.
+	Batch         int32 `protobuf:"varint,5,opt,name=batch,proto3" json:"batch,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -88,6 +94,20 @@ func (x *GraphRequest) GetHideReplaced() bool {
 		return x.HideReplaced
 	}
 	return false
+}
+
+func (x *GraphRequest) GetMergeBatches() bool {
+	if x != nil {
+		return x.MergeBatches
+	}
+	return false
+}
+
+func (x *GraphRequest) GetBatch() int32 {
+	if x != nil {
+		return x.Batch
+	}
+	return 0
 }
 
 type Card struct {
@@ -374,7 +394,8 @@ type GraphResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Cards []*Card                `protobuf:"bytes,1,rep,name=cards,proto3" json:"cards,omitempty"`
 	Edges []*CardEdge            `protobuf:"bytes,2,rep,name=edges,proto3" json:"edges,omitempty"`
-	// How groups were merged to fit within max_cards: "" (not merged), "rank and kind" or "rank".
+	// How groups were merged to fit within max_cards: "" (not merged), "rank and kind" or "rank". It is "shape" if only
+	// merge_batches has merged any.
 	Merged string `protobuf:"bytes,3,opt,name=merged,proto3" json:"merged,omitempty"`
 	// The number of groups before merging.
 	Groups int32 `protobuf:"varint,4,opt,name=groups,proto3" json:"groups,omitempty"`
@@ -466,7 +487,9 @@ type MosaicRequest struct {
 	MaxCards int32 `protobuf:"varint,2,opt,name=max_cards,json=maxCards,proto3" json:"max_cards,omitempty"`
 	Group    int32 `protobuf:"varint,3,opt,name=group,proto3" json:"group,omitempty"`
 	// As in GraphRequest.
-	HideReplaced  bool `protobuf:"varint,4,opt,name=hide_replaced,json=hideReplaced,proto3" json:"hide_replaced,omitempty"`
+	HideReplaced bool `protobuf:"varint,4,opt,name=hide_replaced,json=hideReplaced,proto3" json:"hide_replaced,omitempty"`
+	// As in GraphRequest.
+	MergeBatches  bool `protobuf:"varint,5,opt,name=merge_batches,json=mergeBatches,proto3" json:"merge_batches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -525,6 +548,13 @@ func (x *MosaicRequest) GetGroup() int32 {
 func (x *MosaicRequest) GetHideReplaced() bool {
 	if x != nil {
 		return x.HideReplaced
+	}
+	return false
+}
+
+func (x *MosaicRequest) GetMergeBatches() bool {
+	if x != nil {
+		return x.MergeBatches
 	}
 	return false
 }
@@ -849,7 +879,9 @@ type CriticalPathRequest struct {
 	// As in GraphRequest. It determines the values of PathStep.group.
 	MaxCards int32 `protobuf:"varint,2,opt,name=max_cards,json=maxCards,proto3" json:"max_cards,omitempty"`
 	// As in GraphRequest.
-	HideReplaced  bool `protobuf:"varint,3,opt,name=hide_replaced,json=hideReplaced,proto3" json:"hide_replaced,omitempty"`
+	HideReplaced bool `protobuf:"varint,3,opt,name=hide_replaced,json=hideReplaced,proto3" json:"hide_replaced,omitempty"`
+	// As in GraphRequest.
+	MergeBatches  bool `protobuf:"varint,4,opt,name=merge_batches,json=mergeBatches,proto3" json:"merge_batches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -905,6 +937,13 @@ func (x *CriticalPathRequest) GetHideReplaced() bool {
 	return false
 }
 
+func (x *CriticalPathRequest) GetMergeBatches() bool {
+	if x != nil {
+		return x.MergeBatches
+	}
+	return false
+}
+
 type PathStep struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Node    int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
@@ -922,7 +961,9 @@ type PathStep struct {
 	EarlierAttempts *durationpb.Duration `protobuf:"bytes,10,opt,name=earlier_attempts,json=earlierAttempts,proto3" json:"earlier_attempts,omitempty"`
 	// The part of the time between the previous job on the path and this job's completion that does not count toward the
 	// run's duration.
-	Idle          *durationpb.Duration `protobuf:"bytes,11,opt,name=idle,proto3" json:"idle,omitempty"`
+	Idle *durationpb.Duration `protobuf:"bytes,11,opt,name=idle,proto3" json:"idle,omitempty"`
+	// As in Job.
+	BatchPath     string `protobuf:"bytes,20,opt,name=batch_path,json=batchPath,proto3" json:"batch_path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1034,6 +1075,13 @@ func (x *PathStep) GetIdle() *durationpb.Duration {
 	return nil
 }
 
+func (x *PathStep) GetBatchPath() string {
+	if x != nil {
+		return x.BatchPath
+	}
+	return ""
+}
+
 type CriticalPathResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The nodes on the path, from first to last.
@@ -1106,7 +1154,9 @@ type TimelineRequest struct {
 	// Also set TimelineRow.run_time.
 	WithRunTimes bool `protobuf:"varint,9,opt,name=with_run_times,json=withRunTimes,proto3" json:"with_run_times,omitempty"`
 	// As in GraphRequest.
-	HideReplaced  bool `protobuf:"varint,10,opt,name=hide_replaced,json=hideReplaced,proto3" json:"hide_replaced,omitempty"`
+	HideReplaced bool `protobuf:"varint,10,opt,name=hide_replaced,json=hideReplaced,proto3" json:"hide_replaced,omitempty"`
+	// As in GraphRequest.
+	MergeBatches  bool `protobuf:"varint,11,opt,name=merge_batches,json=mergeBatches,proto3" json:"merge_batches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1207,6 +1257,13 @@ func (x *TimelineRequest) GetWithRunTimes() bool {
 func (x *TimelineRequest) GetHideReplaced() bool {
 	if x != nil {
 		return x.HideReplaced
+	}
+	return false
+}
+
+func (x *TimelineRequest) GetMergeBatches() bool {
+	if x != nil {
+		return x.MergeBatches
 	}
 	return false
 }
@@ -1396,12 +1453,14 @@ func (x *Span) GetWorker() string {
 }
 
 type TimelineJob struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Node          int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Kind          string                 `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
-	State         State                  `protobuf:"varint,4,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
-	Spans         []*Span                `protobuf:"bytes,5,rep,name=spans,proto3" json:"spans,omitempty"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Node  int32                  `protobuf:"varint,1,opt,name=node,proto3" json:"node,omitempty"`
+	Name  string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Kind  string                 `protobuf:"bytes,3,opt,name=kind,proto3" json:"kind,omitempty"`
+	State State                  `protobuf:"varint,4,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
+	Spans []*Span                `protobuf:"bytes,5,rep,name=spans,proto3" json:"spans,omitempty"`
+	// As in Job.
+	BatchPath     string `protobuf:"bytes,20,opt,name=batch_path,json=batchPath,proto3" json:"batch_path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1469,6 +1528,13 @@ func (x *TimelineJob) GetSpans() []*Span {
 		return x.Spans
 	}
 	return nil
+}
+
+func (x *TimelineJob) GetBatchPath() string {
+	if x != nil {
+		return x.BatchPath
+	}
+	return ""
 }
 
 type TimelineResponse struct {
@@ -1699,12 +1765,14 @@ var File_heddle_v1_picture_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_picture_proto_rawDesc = "" +
 	"\n" +
-	"\x17heddle/v1/picture.proto\x12\theddle.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16heddle/v1/common.proto\"q\n" +
+	"\x17heddle/v1/picture.proto\x12\theddle.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16heddle/v1/common.proto\"\xac\x01\n" +
 	"\fGraphRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x1b\n" +
 	"\tmax_cards\x18\x02 \x01(\x05R\bmaxCards\x12#\n" +
-	"\rhide_replaced\x18\x03 \x01(\bR\fhideReplaced\"\xf1\x04\n" +
+	"\rhide_replaced\x18\x03 \x01(\bR\fhideReplaced\x12#\n" +
+	"\rmerge_batches\x18\x04 \x01(\bR\fmergeBatches\x12\x14\n" +
+	"\x05batch\x18\x05 \x01(\x05R\x05batch\"\xf1\x04\n" +
 	"\x04Card\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x05R\x05group\x12\x14\n" +
 	"\x05batch\x18\x02 \x01(\x05R\x05batch\x12\x14\n" +
@@ -1742,13 +1810,14 @@ const file_heddle_v1_picture_proto_rawDesc = "" +
 	"\x06merged\x18\x03 \x01(\tR\x06merged\x12\x16\n" +
 	"\x06groups\x18\x04 \x01(\x05R\x06groups\x12\x1b\n" +
 	"\tlast_node\x18\x05 \x01(\x05R\blastNode\x12\x18\n" +
-	"\aversion\x18\x06 \x01(\x05R\aversion\"\x88\x01\n" +
+	"\aversion\x18\x06 \x01(\x05R\aversion\"\xad\x01\n" +
 	"\rMosaicRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x1b\n" +
 	"\tmax_cards\x18\x02 \x01(\x05R\bmaxCards\x12\x14\n" +
 	"\x05group\x18\x03 \x01(\x05R\x05group\x12#\n" +
-	"\rhide_replaced\x18\x04 \x01(\bR\fhideReplaced\"q\n" +
+	"\rhide_replaced\x18\x04 \x01(\bR\fhideReplaced\x12#\n" +
+	"\rmerge_batches\x18\x05 \x01(\bR\fmergeBatches\"q\n" +
 	"\x0eMosaicResponse\x12\x16\n" +
 	"\x06states\x18\x01 \x01(\fR\x06states\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\x05R\x05first\x12\x16\n" +
@@ -1776,12 +1845,13 @@ const file_heddle_v1_picture_proto_rawDesc = "" +
 	"\x0fLineageResponse\x12,\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x16.heddle.v1.LineageNodeR\x05nodes\x12%\n" +
 	"\x05edges\x18\x02 \x03(\v2\x0f.heddle.v1.EdgeR\x05edges\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\"x\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\"\x9d\x01\n" +
 	"\x13CriticalPathRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x1b\n" +
 	"\tmax_cards\x18\x02 \x01(\x05R\bmaxCards\x12#\n" +
-	"\rhide_replaced\x18\x03 \x01(\bR\fhideReplaced\"\xc9\x03\n" +
+	"\rhide_replaced\x18\x03 \x01(\bR\fhideReplaced\x12#\n" +
+	"\rmerge_batches\x18\x04 \x01(\bR\fmergeBatches\"\xe8\x03\n" +
 	"\bPathStep\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\x05R\x05group\x12\x12\n" +
@@ -1797,10 +1867,12 @@ const file_heddle_v1_picture_proto_rawDesc = "" +
 	"finishedAt\x12D\n" +
 	"\x10earlier_attempts\x18\n" +
 	" \x01(\v2\x19.google.protobuf.DurationR\x0fearlierAttempts\x12-\n" +
-	"\x04idle\x18\v \x01(\v2\x19.google.protobuf.DurationR\x04idle\"U\n" +
+	"\x04idle\x18\v \x01(\v2\x19.google.protobuf.DurationR\x04idle\x12\x1d\n" +
+	"\n" +
+	"batch_path\x18\x14 \x01(\tR\tbatchPath\"U\n" +
 	"\x14CriticalPathResponse\x12)\n" +
 	"\x05steps\x18\x01 \x03(\v2\x13.heddle.v1.PathStepR\x05steps\x12\x12\n" +
-	"\x04more\x18\x02 \x01(\bR\x04more\"\xf1\x02\n" +
+	"\x04more\x18\x02 \x01(\bR\x04more\"\x96\x03\n" +
 	"\x0fTimelineRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x1b\n" +
@@ -1814,7 +1886,8 @@ const file_heddle_v1_picture_proto_rawDesc = "" +
 	"\x02to\x18\b \x01(\v2\x1a.google.protobuf.TimestampR\x02to\x12$\n" +
 	"\x0ewith_run_times\x18\t \x01(\bR\fwithRunTimes\x12#\n" +
 	"\rhide_replaced\x18\n" +
-	" \x01(\bR\fhideReplacedB\b\n" +
+	" \x01(\bR\fhideReplaced\x12#\n" +
+	"\rmerge_batches\x18\v \x01(\bR\fmergeBatchesB\b\n" +
 	"\x06_group\"\xc4\x02\n" +
 	"\vTimelineRow\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x05R\x05group\x12;\n" +
@@ -1831,13 +1904,15 @@ const file_heddle_v1_picture_proto_rawDesc = "" +
 	"\x02to\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02to\x12\x12\n" +
 	"\x04what\x18\x03 \x01(\tR\x04what\x12\x10\n" +
 	"\x03how\x18\x04 \x01(\tR\x03how\x12\x16\n" +
-	"\x06worker\x18\x05 \x01(\tR\x06worker\"\x98\x01\n" +
+	"\x06worker\x18\x05 \x01(\tR\x06worker\"\xb7\x01\n" +
 	"\vTimelineJob\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04kind\x18\x03 \x01(\tR\x04kind\x12&\n" +
 	"\x05state\x18\x04 \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12%\n" +
-	"\x05spans\x18\x05 \x03(\v2\x0f.heddle.v1.SpanR\x05spans\"\xec\x02\n" +
+	"\x05spans\x18\x05 \x03(\v2\x0f.heddle.v1.SpanR\x05spans\x12\x1d\n" +
+	"\n" +
+	"batch_path\x18\x14 \x01(\tR\tbatchPath\"\xec\x02\n" +
 	"\x10TimelineResponse\x12.\n" +
 	"\x04from\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04from\x12*\n" +
 	"\x02to\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02to\x12*\n" +

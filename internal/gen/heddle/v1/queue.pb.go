@@ -840,6 +840,8 @@ type JobFilter struct {
 	// Matches the jobs on the same graph card as the node with this number, assuming a max_cards of 1,000. Needs
 	// workflow_id.
 	Card *int32 `protobuf:"varint,33,opt,name=card,proto3,oneof" json:"card,omitempty"`
+	// As in GraphRequest. It applies to `card`.
+	MergeBatches bool `protobuf:"varint,34,opt,name=merge_batches,json=mergeBatches,proto3" json:"merge_batches,omitempty"`
 	// The scope of the caller that started a bulk operation. Only the engine sets this field, when it stores the
 	// operation. Engines that do not support the field reject the filter.
 	StoredScope   string `protobuf:"bytes,70,opt,name=stored_scope,json=storedScope,proto3" json:"stored_scope,omitempty"`
@@ -1108,6 +1110,13 @@ func (x *JobFilter) GetCard() int32 {
 	return 0
 }
 
+func (x *JobFilter) GetMergeBatches() bool {
+	if x != nil {
+		return x.MergeBatches
+	}
+	return false
+}
+
 func (x *JobFilter) GetStoredScope() string {
 	if x != nil {
 		return x.StoredScope
@@ -1194,7 +1203,9 @@ type JobGroup struct {
 	// The ID of an example job, as "<workflow id>/<node>".
 	Example string `protobuf:"bytes,3,opt,name=example,proto3" json:"example,omitempty"`
 	// The job kind, when grouping by error or call.
-	Kind          string `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`
+	Kind string `protobuf:"bytes,4,opt,name=kind,proto3" json:"kind,omitempty"`
+	// The first line of the error of the `example` job, when grouping by error.
+	ExampleError  string `protobuf:"bytes,5,opt,name=example_error,json=exampleError,proto3" json:"example_error,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1253,6 +1264,13 @@ func (x *JobGroup) GetExample() string {
 func (x *JobGroup) GetKind() string {
 	if x != nil {
 		return x.Kind
+	}
+	return ""
+}
+
+func (x *JobGroup) GetExampleError() string {
+	if x != nil {
+		return x.ExampleError
 	}
 	return ""
 }
@@ -1513,8 +1531,10 @@ type Relative struct {
 	// The outcomes that fire the edge.
 	On uint32 `protobuf:"varint,5,opt,name=on,proto3" json:"on,omitempty"`
 	// Whether the edge's condition was met (`fired`), or can no longer be met (`died`).
-	Fired         bool `protobuf:"varint,6,opt,name=fired,proto3" json:"fired,omitempty"`
-	Died          bool `protobuf:"varint,7,opt,name=died,proto3" json:"died,omitempty"`
+	Fired bool `protobuf:"varint,6,opt,name=fired,proto3" json:"fired,omitempty"`
+	Died  bool `protobuf:"varint,7,opt,name=died,proto3" json:"died,omitempty"`
+	// As in Job.
+	BatchPath     string `protobuf:"bytes,8,opt,name=batch_path,json=batchPath,proto3" json:"batch_path,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1596,6 +1616,13 @@ func (x *Relative) GetDied() bool {
 		return x.Died
 	}
 	return false
+}
+
+func (x *Relative) GetBatchPath() string {
+	if x != nil {
+		return x.BatchPath
+	}
+	return ""
 }
 
 type JobServiceRunNowRequest struct {
@@ -2242,7 +2269,7 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\rhide_replaced\x18\f \x01(\bR\fhideReplacedB\a\n" +
 	"\x05_kindB\b\n" +
 	"\x06_queueB\x0e\n" +
-	"\f_workflow_id\"\x9a\v\n" +
+	"\f_workflow_id\"\xbf\v\n" +
 	"\tJobFilter\x12(\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x10.heddle.v1.StateR\x06states\x12\x17\n" +
 	"\x04kind\x18\x02 \x01(\tH\x00R\x04kind\x88\x01\x01\x12\x19\n" +
@@ -2283,7 +2310,8 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\x0fmailbox_filling\x18\x1e \x01(\bR\x0emailboxFilling\x12\x1f\n" +
 	"\bresolved\x18\x1f \x01(\bH\x12R\bresolved\x88\x01\x01\x12\x1b\n" +
 	"\x06within\x18  \x01(\x05H\x13R\x06within\x88\x01\x01\x12\x17\n" +
-	"\x04card\x18! \x01(\x05H\x14R\x04card\x88\x01\x01\x12!\n" +
+	"\x04card\x18! \x01(\x05H\x14R\x04card\x88\x01\x01\x12#\n" +
+	"\rmerge_batches\x18\" \x01(\bR\fmergeBatches\x12!\n" +
 	"\fstored_scope\x18F \x01(\tR\vstoredScopeB\a\n" +
 	"\x05_kindB\b\n" +
 	"\x06_queueB\x0e\n" +
@@ -2311,12 +2339,13 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\x06filter\x18\x01 \x01(\v2\x14.heddle.v1.JobFilterR\x06filter\x12\x0e\n" +
 	"\x02by\x18\x02 \x01(\tR\x02by\x12\x14\n" +
 	"\x05limit\x18\x03 \x01(\x05R\x05limit\x12#\n" +
-	"\rhide_replaced\x18\x04 \x01(\bR\fhideReplaced\"^\n" +
+	"\rhide_replaced\x18\x04 \x01(\bR\fhideReplaced\"\x83\x01\n" +
 	"\bJobGroup\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12\x18\n" +
 	"\aexample\x18\x03 \x01(\tR\aexample\x12\x12\n" +
-	"\x04kind\x18\x04 \x01(\tR\x04kind\"\x8d\x01\n" +
+	"\x04kind\x18\x04 \x01(\tR\x04kind\x12#\n" +
+	"\rexample_error\x18\x05 \x01(\tR\fexampleError\"\x8d\x01\n" +
 	"\x18JobServiceGroupsResponse\x12+\n" +
 	"\x06groups\x18\x01 \x03(\v2\x13.heddle.v1.JobGroupR\x06groups\x12D\n" +
 	"\x10searched_back_to\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x0esearchedBackTo\",\n" +
@@ -2333,7 +2362,7 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12&\n" +
 	"\x05state\x18\x03 \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12\x12\n" +
-	"\x04flow\x18\x04 \x01(\bR\x04flow\"\xa8\x01\n" +
+	"\x04flow\x18\x04 \x01(\bR\x04flow\"\xc7\x01\n" +
 	"\bRelative\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -2341,7 +2370,9 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\x05state\x18\x04 \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12\x0e\n" +
 	"\x02on\x18\x05 \x01(\rR\x02on\x12\x14\n" +
 	"\x05fired\x18\x06 \x01(\bR\x05fired\x12\x12\n" +
-	"\x04died\x18\a \x01(\bR\x04died\")\n" +
+	"\x04died\x18\a \x01(\bR\x04died\x12\x1d\n" +
+	"\n" +
+	"batch_path\x18\b \x01(\tR\tbatchPath\")\n" +
 	"\x17JobServiceRunNowRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x1a\n" +
 	"\x18JobServiceRunNowResponse\"\xc1\x01\n" +

@@ -1107,7 +1107,7 @@ type Workflow struct {
 	// True if the run was force-cancelled, which skips cleanup jobs and undo functions. Omitted in lists.
 	Forced bool `protobuf:"varint,31,opt,name=forced,proto3" json:"forced,omitempty"`
 	// The first 2,000 bytes of the error that caused the run to fail, and the ID of the job that had the error. Omitted
-	// in lists, except for flows.
+	// in lists, except for flows and with ListRequest.with_causes.
 	Error    string `protobuf:"bytes,32,opt,name=error,proto3" json:"error,omitempty"`
 	ErrorJob string `protobuf:"bytes,33,opt,name=error_job,json=errorJob,proto3" json:"error_job,omitempty"`
 	// The number of jobs from large appends that are still being added to the root batch.
@@ -1135,8 +1135,11 @@ type Workflow struct {
 	LastRepair *Event `protobuf:"bytes,44,opt,name=last_repair,json=lastRepair,proto3" json:"last_repair,omitempty"`
 	// True if the run has too many failure branches to search them all, so that `incomplete` may lack some nodes.
 	MoreIncomplete bool `protobuf:"varint,45,opt,name=more_incomplete,json=moreIncomplete,proto3" json:"more_incomplete,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// True if the run was cancelled, but has not finished yet, because its running jobs, undo functions or cleanup jobs
+	// have not. For a standalone flow, see `standing` instead.
+	Stopping      bool `protobuf:"varint,46,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Workflow) Reset() {
@@ -1445,6 +1448,13 @@ func (x *Workflow) GetLastRepair() *Event {
 func (x *Workflow) GetMoreIncomplete() bool {
 	if x != nil {
 		return x.MoreIncomplete
+	}
+	return false
+}
+
+func (x *Workflow) GetStopping() bool {
+	if x != nil {
+		return x.Stopping
 	}
 	return false
 }
@@ -2491,6 +2501,13 @@ type ListRequest struct {
 	// If true, each flow is listed exactly once, even if it has not started a child. For a flow that continued as new,
 	// only the last run is listed.
 	WholeFlows bool `protobuf:"varint,10,opt,name=whole_flows,json=wholeFlows,proto3" json:"whole_flows,omitempty"`
+	// If set, only runs that have this text in their name or unique key, ignoring case, or as one of their tags are
+	// listed. Together with `unique` or `tag`, only names are searched. Implies `whole_flows`. Engines up to 0.8.0 do not
+	// support it.
+	Search string `protobuf:"bytes,11,opt,name=search,proto3" json:"search,omitempty"`
+	// If true, failed workflows have their `error` and `error_job`. A list reads only some jobs of each run, so it can
+	// miss the cause of a large one. Engines up to 0.8.0 do not support it.
+	WithCauses bool `protobuf:"varint,12,opt,name=with_causes,json=withCauses,proto3" json:"with_causes,omitempty"`
 	// If true, the internal flows that manage locks are omitted. Ignored when filtering by name or unique key.
 	HideInternals bool `protobuf:"varint,30,opt,name=hide_internals,json=hideInternals,proto3" json:"hide_internals,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -2593,6 +2610,20 @@ func (x *ListRequest) GetNameStart() string {
 func (x *ListRequest) GetWholeFlows() bool {
 	if x != nil {
 		return x.WholeFlows
+	}
+	return false
+}
+
+func (x *ListRequest) GetSearch() string {
+	if x != nil {
+		return x.Search
+	}
+	return ""
+}
+
+func (x *ListRequest) GetWithCauses() bool {
+	if x != nil {
+		return x.WithCauses
 	}
 	return false
 }
@@ -5895,7 +5926,9 @@ type MembersRequest struct {
 	PageSize  int32  `protobuf:"varint,5,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken string `protobuf:"bytes,6,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// As in GraphRequest.
-	HideReplaced  bool `protobuf:"varint,7,opt,name=hide_replaced,json=hideReplaced,proto3" json:"hide_replaced,omitempty"`
+	HideReplaced bool `protobuf:"varint,7,opt,name=hide_replaced,json=hideReplaced,proto3" json:"hide_replaced,omitempty"`
+	// As in GraphRequest.
+	MergeBatches  bool `protobuf:"varint,8,opt,name=merge_batches,json=mergeBatches,proto3" json:"merge_batches,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5975,6 +6008,13 @@ func (x *MembersRequest) GetPageToken() string {
 func (x *MembersRequest) GetHideReplaced() bool {
 	if x != nil {
 		return x.HideReplaced
+	}
+	return false
+}
+
+func (x *MembersRequest) GetMergeBatches() bool {
+	if x != nil {
+		return x.MergeBatches
 	}
 	return false
 }
@@ -6117,7 +6157,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
 	"first_node\x18\x01 \x01(\x05R\tfirstNode\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\x05R\x05nodes\x12\x18\n" +
-	"\acreated\x18\x03 \x01(\bR\acreated\"\xb0\v\n" +
+	"\acreated\x18\x03 \x01(\bR\acreated\"\xcc\v\n" +
 	"\bWorkflow\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12&\n" +
@@ -6168,7 +6208,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\acurrent\x18+ \x01(\v2\x14.heddle.v1.ExecutionR\acurrent\x121\n" +
 	"\vlast_repair\x18, \x01(\v2\x10.heddle.v1.EventR\n" +
 	"lastRepair\x12'\n" +
-	"\x0fmore_incomplete\x18- \x01(\bR\x0emoreIncomplete\"h\n" +
+	"\x0fmore_incomplete\x18- \x01(\bR\x0emoreIncomplete\x12\x1a\n" +
+	"\bstopping\x18. \x01(\bR\bstopping\"h\n" +
 	"\rOutOfDateCall\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
@@ -6250,7 +6291,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x14\n" +
 	"\x05limit\x18\x02 \x01(\x05R\x05limit\"#\n" +
 	"\x0fFindIdsResponse\x12\x10\n" +
-	"\x03ids\x18\x01 \x03(\tR\x03ids\"\xf4\x02\n" +
+	"\x03ids\x18\x01 \x03(\tR\x03ids\"\xad\x03\n" +
 	"\vListRequest\x12(\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x10.heddle.v1.StateR\x06states\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
@@ -6265,7 +6306,10 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"name_start\x18\t \x01(\tR\tnameStart\x12\x1f\n" +
 	"\vwhole_flows\x18\n" +
 	" \x01(\bR\n" +
-	"wholeFlows\x12%\n" +
+	"wholeFlows\x12\x16\n" +
+	"\x06search\x18\v \x01(\tR\x06search\x12\x1f\n" +
+	"\vwith_causes\x18\f \x01(\bR\n" +
+	"withCauses\x12%\n" +
 	"\x0ehide_internals\x18\x1e \x01(\bR\rhideInternals\"\xaf\x01\n" +
 	"\fListResponse\x121\n" +
 	"\tworkflows\x18\x01 \x03(\v2\x13.heddle.v1.WorkflowR\tworkflows\x12&\n" +
@@ -6544,7 +6588,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
 	"whole_flow\x18\x02 \x01(\bR\twholeFlow\"$\n" +
 	"\x0eDeleteResponse\x12\x12\n" +
-	"\x04runs\x18\x01 \x01(\x05R\x04runs\"\xef\x01\n" +
+	"\x04runs\x18\x01 \x01(\x05R\x04runs\"\x94\x02\n" +
 	"\x0eMembersRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x1b\n" +
@@ -6554,7 +6598,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\tpage_size\x18\x05 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x06 \x01(\tR\tpageToken\x12#\n" +
-	"\rhide_replaced\x18\a \x01(\bR\fhideReplaced\"\x89\x01\n" +
+	"\rhide_replaced\x18\a \x01(\bR\fhideReplaced\x12#\n" +
+	"\rmerge_batches\x18\b \x01(\bR\fmergeBatches\"\x89\x01\n" +
 	"\x0fMembersResponse\x12\"\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x0e.heddle.v1.JobR\x04jobs\x12*\n" +
 	"\abatches\x18\x02 \x03(\v2\x10.heddle.v1.BatchR\abatches\x12&\n" +

@@ -551,6 +551,11 @@ export interface Job {
   startedBy?: string;
   /** The unique key of the `started_by` run, if it has one. Set only by JobService.Get. */
   startedByUnique?: string;
+  /**
+   * The names of the enclosing batches and flows, outermost first and separated by "/", such as "import/part-7.csv".
+   * It is only for display, because it omits those without a name. Engines up to 0.8.0 do not set it.
+   */
+  batchPath?: string;
 }
 
 /**
@@ -680,6 +685,8 @@ export interface Event {
   note?: string;
   /** Who performed the action. */
   author?: string;
+  /** As in Job. Set only by WorkflowService.Events. */
+  batchPath?: string;
 }
 
 /** FormerArgs records the arguments that a job had before someone retried it with different arguments. */
@@ -1030,6 +1037,8 @@ export interface JobFilter {
    * workflow_id.
    */
   card?: number;
+  /** As in GraphRequest. It applies to `card`. */
+  mergeBatches?: boolean;
   /**
    * The scope of the caller that started a bulk operation. Only the engine sets this field, when it stores the
    * operation. Engines that do not support the field reject the filter.
@@ -1057,6 +1066,8 @@ export interface JobGroup {
   example?: string;
   /** The job kind, when grouping by error or call. */
   kind?: string;
+  /** The first line of the error of the `example` job, when grouping by error. */
+  exampleError?: string;
 }
 
 export interface JobServiceGroupsResponse {
@@ -1102,6 +1113,8 @@ export interface Relative {
   /** Whether the edge's condition was met (`fired`), or can no longer be met (`died`). */
   fired?: boolean;
   died?: boolean;
+  /** As in Job. */
+  batchPath?: string;
 }
 
 export interface JobServiceRunNowRequest {
@@ -1213,6 +1226,16 @@ export interface GraphRequest {
    * so use the same value in related requests. Engines up to 0.7.0 reject this field in JSON.
    */
   hideReplaced?: boolean;
+  /**
+   * If true, five or more sibling batches of the same shape share one card, and so do their corresponding jobs. This also
+   * affects the numbers of the cards. Engines up to 0.8.0 reject this field and `batch` in JSON.
+   */
+  mergeBatches?: boolean;
+  /**
+   * If not 0, the graph shows only the batch with this node number and its contents, at most 20,000 nodes. Other requests
+   * cannot refer to the cards of such a graph.
+   */
+  batch?: number;
 }
 
 export interface Card {
@@ -1259,7 +1282,10 @@ export interface CardEdge {
 export interface GraphResponse {
   cards?: Card[];
   edges?: CardEdge[];
-  /** How groups were merged to fit within max_cards: "" (not merged), "rank and kind" or "rank". */
+  /**
+   * How groups were merged to fit within max_cards: "" (not merged), "rank and kind" or "rank". It is "shape" if only
+   * merge_batches has merged any.
+   */
   merged?: string;
   /** The number of groups before merging. */
   groups?: number;
@@ -1279,6 +1305,8 @@ export interface MosaicRequest {
   group?: number;
   /** As in GraphRequest. */
   hideReplaced?: boolean;
+  /** As in GraphRequest. */
+  mergeBatches?: boolean;
 }
 
 export interface MosaicResponse {
@@ -1333,6 +1361,8 @@ export interface CriticalPathRequest {
   maxCards?: number;
   /** As in GraphRequest. */
   hideReplaced?: boolean;
+  /** As in GraphRequest. */
+  mergeBatches?: boolean;
 }
 
 export interface PathStep {
@@ -1356,6 +1386,8 @@ export interface PathStep {
    * run's duration.
    */
   idle?: Duration;
+  /** As in Job. */
+  batchPath?: string;
 }
 
 export interface CriticalPathResponse {
@@ -1385,6 +1417,8 @@ export interface TimelineRequest {
   withRunTimes?: boolean;
   /** As in GraphRequest. */
   hideReplaced?: boolean;
+  /** As in GraphRequest. */
+  mergeBatches?: boolean;
 }
 
 export interface TimelineRow {
@@ -1424,6 +1458,8 @@ export interface TimelineJob {
   kind?: string;
   state?: State;
   spans?: Span[];
+  /** As in Job. */
+  batchPath?: string;
 }
 
 export interface TimelineResponse {
@@ -1675,7 +1711,7 @@ export interface Workflow {
   forced?: boolean;
   /**
    * The first 2,000 bytes of the error that caused the run to fail, and the ID of the job that had the error. Omitted
-   * in lists, except for flows.
+   * in lists, except for flows and with ListRequest.with_causes.
    */
   error?: string;
   errorJob?: string;
@@ -1708,6 +1744,11 @@ export interface Workflow {
   lastRepair?: Event;
   /** True if the run has too many failure branches to search them all, so that `incomplete` may lack some nodes. */
   moreIncomplete?: boolean;
+  /**
+   * True if the run was cancelled, but has not finished yet, because its running jobs, undo functions or cleanup jobs
+   * have not. For a standalone flow, see `standing` instead.
+   */
+  stopping?: boolean;
 }
 
 /** OutOfDateCall is a batch whose flow still uses the result from before a repair. */
@@ -1888,6 +1929,17 @@ export interface ListRequest {
    * only the last run is listed.
    */
   wholeFlows?: boolean;
+  /**
+   * If set, only runs that have this text in their name or unique key, ignoring case, or as one of their tags are
+   * listed. Together with `unique` or `tag`, only names are searched. Implies `whole_flows`. Engines up to 0.8.0 do not
+   * support it.
+   */
+  search?: string;
+  /**
+   * If true, failed workflows have their `error` and `error_job`. A list reads only some jobs of each run, so it can
+   * miss the cause of a large one. Engines up to 0.8.0 do not support it.
+   */
+  withCauses?: boolean;
   /** If true, the internal flows that manage locks are omitted. Ignored when filtering by name or unique key. */
   hideInternals?: boolean;
 }
@@ -2472,6 +2524,8 @@ export interface MembersRequest {
   pageToken?: string;
   /** As in GraphRequest. */
   hideReplaced?: boolean;
+  /** As in GraphRequest. */
+  mergeBatches?: boolean;
 }
 
 export interface MembersResponse {
@@ -2495,6 +2549,8 @@ export interface View {
   since?: Int64;
   /** As in GraphRequest. */
   hideReplaced?: boolean;
+  /** As in GraphRequest. */
+  mergeBatches?: boolean;
 }
 
 export interface LiveServiceWatchRequest {
@@ -2741,6 +2797,8 @@ export interface FailureGroup {
   tolerated?: Int64;
   /** The first line of the error, if it is identical for all jobs in the group. */
   commonError?: string;
+  /** The first line of the error of the `example` job. */
+  exampleError?: string;
 }
 
 export interface WorkflowSight {
@@ -2870,6 +2928,8 @@ export interface BatchServiceFailuresRequest {
   node?: number;
   /** As in JobFilter. */
   card?: number;
+  /** As in JobFilter. */
+  mergeBatches?: boolean;
 }
 
 export interface BatchServiceFailuresResponse {
@@ -4859,6 +4919,8 @@ export interface OperationServicePlanRequest {
    * Engines up to 0.7.0 reject this field in JSON.
    */
   maxCards?: number;
+  /** As in GraphRequest. It applies to `cards`. */
+  mergeBatches?: boolean;
 }
 
 /** PlannedCommand is a request to evaluate without executing it. */
