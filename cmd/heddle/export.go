@@ -25,8 +25,8 @@ func (p *program) exportCommand() *cobra.Command {
 		Long: `Prints a report with one line for each row of a run's lists (its input tables), including excluded
 rows. Each line has the row's own columns, followed by heddle_status, heddle_attempts, heddle_error,
 heddle_doubt, heddle_job and heddle_list. If the workflow has no lists, the report has one line for
-each job. If ID is the name of a series, the report has one line for each email of each row, and the
-command also prints totals.
+each job, and heddle_batch names the batches that contain it. If ID is the name of a series, the
+report has one line for each email of each row, and the command also prints totals.
 
 The format is CSV, or JSON Lines with --output json. In CSV, a cell that a spreadsheet would
 interpret as a formula is prefixed with an apostrophe.
@@ -129,10 +129,11 @@ heddle export --keys attempt:cutoff created:2d`,
 type runExport struct {
 	batches map[int32]bool // the batch that was named, and the batches in it
 	// columnIndexes has, for each exported list, the column of each of its cells. It is empty for a table of jobs.
-	columnIndexes map[*account.List][]int
-	isWhole       map[*account.List]bool // the list is exported in full, including the rows that were left out
-	columns       listColumns
-	results       *account.Results // nil unless they are exported
+	columnIndexes  map[*account.List][]int
+	isWhole        map[*account.List]bool // the list is exported in full, including the rows that were left out
+	columns        listColumns
+	hasBatchColumn bool             // set for a table of jobs if the run has batches
+	results        *account.Results // nil unless they are exported
 	// otherListByID maps the Identity of an id to a list that is not exported, and that left it out during the run.
 	otherListByID map[string]string
 	// hasOpenWork and hasLeftOutLater are about the whole run. writeLines sets them.
@@ -162,6 +163,7 @@ func newRunExport(run *account.Run, batch int32) (*runExport, error) {
 	}
 	if len(x.columnIndexes) == 0 {
 		x.columns = []string{"name", "kind"}
+		x.hasBatchColumn = len(all) > 0
 	}
 	return x, nil
 }
@@ -195,6 +197,9 @@ func (x *runExport) allColumns() []string {
 	if x.results != nil {
 		columns = append(columns, x.results.Columns...)
 	}
+	if x.hasBatchColumn { // it comes last, so that the released columns keep their positions
+		columns = append(columns, "heddle_batch")
+	}
 	return columns
 }
 
@@ -224,6 +229,9 @@ func (x *runExport) writeLines(ctx context.Context, run *account.Run, table *exp
 				return err
 			}
 			cells = append(cells, fields...)
+		}
+		if x.hasBatchColumn {
+			cells = append(cells, l.Job.GetBatchPath())
 		}
 		return table.write(cells)
 	})

@@ -29,8 +29,8 @@ func (p *program) kindDefaultsCommand() *cobra.Command {
 		name := func(k *heddlev1.StoredKind) string { return k.GetDefaults().GetKind() }
 		return listing[*heddlev1.StoredKind]{
 			id: name, emptyText: "no kind has stored defaults",
-			columns:        []output.Column{{Title: "kind"}, {Title: "changed"}, {Title: "by"}, {Title: "defaults"}},
-			optionalColumn: "by",
+			columns:         []output.Column{{Title: "kind"}, {Title: "changed"}, {Title: "by"}, {Title: "defaults"}},
+			optionalColumns: []string{"by"},
 			tableRow: func(k *heddlev1.StoredKind) []string {
 				return []string{name(k), p.agoText(k.GetChangedAt()), k.GetChangedBy(), kinds.Describe(k.GetDefaults())}
 			},

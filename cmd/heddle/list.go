@@ -117,20 +117,29 @@ func (p *program) listJobs(ctx context.Context, e *dial.Engine, f *heddlev1.JobF
 	}
 	short := p.idShortener(mapped(all, (*heddlev1.Job).GetId))
 	args := newArgsTable(all)
+	extraColumns := args.names
+	hasBatches := slices.ContainsFunc(all, func(j *heddlev1.Job) bool { return j.GetBatchPath() != "" })
+	if hasBatches { // it comes last, so that the released columns keep their positions
+		extraColumns = append(slices.Clone(extraColumns), "batch")
+	}
 	return listing[*heddlev1.Job]{
-		id: (*heddlev1.Job).GetId, emptyText: "no job matches", optionalColumn: "at",
-		columns: []output.Column{{Title: "id"}, {Title: "kind", Cut: true}, {Title: "name", Cut: true}, {Title: "state"}, {Title: "at", Cut: true}, {Title: "ended"}, {Title: "error", Cut: true}, {Title: "arguments", Cut: true}},
+		id: (*heddlev1.Job).GetId, emptyText: "no job matches", optionalColumns: []string{"batch", "at"},
+		columns: []output.Column{{Title: "id"}, {Title: "batch", Cut: true}, {Title: "kind", Cut: true}, {Title: "name", Cut: true}, {Title: "state"}, {Title: "at", Cut: true}, {Title: "ended"}, {Title: "error", Cut: true}, {Title: "arguments", Cut: true}},
 		tableRow: func(j *heddlev1.Job) []string {
 			failure := cmp.Or(j.GetStuck().GetError(), j.GetError(), j.GetStanding().GetError())
-			return []string{short(j.GetId()), builtin.ShownKind(j.GetKind()), cmp.Or(j.GetName(), j.GetUnique()), stateText(j), p.waitingAtText(j.GetStanding()), p.agoText(j.GetFinishedAt()), flow.ShownError(failure), jobSummary(j)}
+			return []string{short(j.GetId()), j.GetBatchPath(), builtin.ShownKind(j.GetKind()), cmp.Or(j.GetName(), j.GetUnique()), stateText(j), p.waitingAtText(j.GetStanding()), p.agoText(j.GetFinishedAt()), flow.ShownError(failure), jobSummary(j)}
 		},
-		csvColumns: "id,workflow,name,kind,queue,state,attempts,created,ended,error,unique,key,tenant,uses,tags", extraCSVColumns: args.names,
+		csvColumns: "id,workflow,name,kind,queue,state,attempts,created,ended,error,unique,key,tenant,uses,tags", extraCSVColumns: extraColumns,
 		csvRow: func(j *heddlev1.Job) []string {
-			return append([]string{
+			cells := append([]string{
 				j.GetId(), j.GetWorkflow(), j.GetName(), j.GetKind(), j.GetQueue(), stateName(j.GetState()), decimal(j.GetAttempt()),
 				utcText(j.GetCreatedAt()), utcText(j.GetFinishedAt()), j.GetError(), cmp.Or(j.GetUnique(), j.GetWorkflowUnique()), j.GetKey(), j.GetTenant(),
 				strings.Join(j.GetUses(), ", "), strings.Join(j.GetOptions().GetTags(), ", "),
 			}, args.rowOf(j)...)
+			if hasBatches {
+				cells = append(cells, j.GetBatchPath())
+			}
+			return cells
 		},
 	}.print(p, all, &heddlev1.JobServiceListResponse{Jobs: all, NextPageToken: nextPageToken})
 }
@@ -159,7 +168,7 @@ func (p *program) listWorkflows(ctx context.Context, e *dial.Engine, f *heddlev1
 func (p *program) workflowListing(all []*heddlev1.Workflow) listing[*heddlev1.Workflow] {
 	short := p.idShortener(mapped(all, (*heddlev1.Workflow).GetId))
 	return listing[*heddlev1.Workflow]{
-		id: (*heddlev1.Workflow).GetId, emptyText: "no workflow matches", optionalColumn: "at",
+		id: (*heddlev1.Workflow).GetId, emptyText: "no workflow matches", optionalColumns: []string{"at"},
 		columns: []output.Column{{Title: "id"}, {Title: "run", Cut: true}, {Title: "unique", Cut: true}, {Title: "state"}, {Title: "at", Cut: true}, {Title: "created"}, {Title: "jobs", Spare: true}},
 		tableRow: func(w *heddlev1.Workflow) []string {
 			state := stateText(w)
@@ -239,8 +248,8 @@ func (p *program) listGroups(ctx context.Context, e *dial.Engine, f *heddlev1.Jo
 		defer p.say("the engine counted only recent jobs, back to " + when.Show(back.AsTime(), p.now) + "; add search terms to narrow the search")
 	}
 	return listing[*heddlev1.JobGroup]{
-		id: (*heddlev1.JobGroup).GetKey, emptyText: "no job matches",
-		columns: []output.Column{{Title: "jobs"}, {Title: by, Cut: true}, {Title: "example"}},
+		id: (*heddlev1.JobGroup).GetKey, emptyText: "no job matches", optionalColumns: []string{"its error"},
+		columns: []output.Column{{Title: "jobs"}, {Title: by, Cut: true}, {Title: "example"}, {Title: "its error", Cut: true}},
 		tableRow: func(g *heddlev1.JobGroup) []string {
 			key := g.GetKey()
 			if by == "kind" {
@@ -249,7 +258,11 @@ func (p *program) listGroups(ctx context.Context, e *dial.Engine, f *heddlev1.Jo
 			if by == "call" { // kinds may have calls of one name
 				key = cmp.Or(key, "(no call)") + " in " + builtin.ShownKind(g.GetKind())
 			}
-			return []string{when.Number(g.GetJobs()), key, p.shortID(g.GetExample())}
+			exampleError := g.GetExampleError()
+			if exampleError == key {
+				exampleError = ""
+			}
+			return []string{when.Number(g.GetJobs()), key, p.shortID(g.GetExample()), flow.ShownError(exampleError)}
 		},
 		csvColumns: by + ",jobs,example",
 		csvRow:     func(g *heddlev1.JobGroup) []string { return []string{g.GetKey(), decimal(g.GetJobs()), g.GetExample()} },

@@ -15,7 +15,7 @@ type listing[T any] struct {
 	id              func(T) string
 	emptyText       string // is printed instead of an empty table
 	columns         []output.Column
-	optionalColumn  string // the title of a column that is left out if all its cells are empty
+	optionalColumns []string // the titles of columns that are left out if all their cells are empty
 	tableRow        func(T) []string
 	csvColumns      string   // the names of the CSV's columns, separated by commas
 	extraCSVColumns []string // the names of columns that depend on the data
@@ -39,14 +39,19 @@ func (l listing[T]) print(p *program, all []T, answer proto.Message) error {
 }
 
 func (l listing[T]) grid(all []T) output.Grid {
-	g := output.Grid{Columns: slices.Clone(l.columns), Rows: mapped(all, l.tableRow)}
-	at := slices.IndexFunc(g.Columns, func(c output.Column) bool { return l.optionalColumn != "" && c.Title == l.optionalColumn })
-	if at < 0 || slices.ContainsFunc(g.Rows, func(cells []string) bool { return cells[at] != "" }) {
-		return g
-	}
-	g.Columns = slices.Delete(g.Columns, at, at+1)
-	for i := range g.Rows {
-		g.Rows[i] = slices.Delete(g.Rows[i], at, at+1)
+	return withoutEmptyColumns(output.Grid{Columns: slices.Clone(l.columns), Rows: mapped(all, l.tableRow)}, l.optionalColumns...)
+}
+
+// withoutEmptyColumns removes those of the titled columns whose cells are all empty.
+func withoutEmptyColumns(g output.Grid, titles ...string) output.Grid {
+	for at, column := range slices.Backward(g.Columns) {
+		if !slices.Contains(titles, column.Title) || slices.ContainsFunc(g.Rows, func(cells []string) bool { return cells[at] != "" }) {
+			continue
+		}
+		g.Columns = slices.Delete(g.Columns, at, at+1)
+		for i := range g.Rows {
+			g.Rows[i] = slices.Delete(g.Rows[i], at, at+1)
+		}
 	}
 	return g
 }

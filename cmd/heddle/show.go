@@ -193,6 +193,7 @@ func (p *program) showJob(ctx context.Context, e *dial.Engine, id string, run *h
 		{"job", j.GetId()},
 		{"name", j.GetName()},
 		{"kind", builtin.ShownKind(j.GetKind())},
+		{"in batch", j.GetBatchPath()},
 		{"producer", yesOrEmpty(j.GetProducer())},
 		{"waits for", targetText(j.GetTarget())},
 		{"queue", queue},
@@ -331,13 +332,13 @@ func (p *program) printBatches(all []*heddlev1.Batch) error {
 	return p.printBelow(g)
 }
 
-// printJobIDs prints jobs below other results.
+// printJobs prints jobs below other results.
 func (p *program) printJobs(all []*heddlev1.Job) error {
-	g := output.Grid{Columns: []output.Column{{Title: "job"}, {Title: "name", Cut: true}, {Title: "kind", Cut: true}, {Title: "state"}, {Title: "error", Cut: true}, {Title: "worker", Spare: true}}}
+	g := output.Grid{Columns: []output.Column{{Title: "job"}, {Title: "batch", Cut: true}, {Title: "name", Cut: true}, {Title: "kind", Cut: true}, {Title: "state"}, {Title: "error", Cut: true}, {Title: "worker", Spare: true}}}
 	for _, j := range all {
-		g.Rows = append(g.Rows, []string{p.shortID(j.GetId()), j.GetName(), builtin.ShownKind(j.GetKind()), stateText(j), cmp.Or(flow.ShownError(j.GetStuck().GetError()), j.GetError()), j.GetWorker()})
+		g.Rows = append(g.Rows, []string{p.shortID(j.GetId()), j.GetBatchPath(), j.GetName(), builtin.ShownKind(j.GetKind()), stateText(j), cmp.Or(flow.ShownError(j.GetStuck().GetError()), j.GetError()), j.GetWorker()})
 	}
-	return p.printBelow(g)
+	return p.printBelow(withoutEmptyColumns(g, "batch"))
 }
 
 // cancelledByText says who has cancelled a job, and is empty if it is not cancelled. A forced cancel is preferred to later

@@ -25,11 +25,17 @@ func shownState(s heddlev1.State) string {
 func shownStateOfNonFlow(s jobOrRun) string {
 	switch s := s.(type) {
 	case *heddlev1.Workflow:
+		if s.GetStopping() {
+			return "stopping"
+		}
 		isIdle := s.GetJobs().GetRunning() == 0 && s.GetJobs().GetTotal() > 0
 		if isIdle && !s.GetFlow() && !hasEnded(s.GetState()) {
 			return waitingWord
 		}
 	case *heddlev1.Job:
+		if s.GetCancelRequested() {
+			return "stopping"
+		}
 		if s.GetState() == heddlev1.State_STATE_BLOCKED {
 			return waitingWord + " for other jobs"
 		}

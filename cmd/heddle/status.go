@@ -127,6 +127,9 @@ func (p *program) showProblems(o *heddlev1.Overview) error {
 		}
 		count := ""
 		cause := flow.ShownError(cmp.Or(problem.GetFailures().GetCommonError(), problem.GetCause()))
+		if problem.GetFailures().GetExampleError() != "" {
+			cause = errorOfGroup(problem.GetFailures())
+		}
 		if n := problem.GetCount(); n != nil {
 			count = atLeast(n.GetN(), n.GetMore())
 		}

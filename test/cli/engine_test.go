@@ -63,10 +63,10 @@ func TestShowAndExplain(t *testing.T) {
 	}{
 		{"show " + id, 0, []string{
 			"workflow  " + id, "name      campaign", "state     waiting", "jobs      4: 1 failed, 2 available, 1 waiting",
-			"BATCH   STATE    MEMBERS", "emails  running  3: 1 failed, 2 available", id + "/2  letter  render  failed  no \uFFFD[31mtemplate",
+			"BATCH   STATE    MEMBERS", "emails  running  3: 1 failed, 2 available", id + "/2  emails  letter  render  failed  no \uFFFD[31mtemplate",
 		}},
 		{"show " + id[:30] + "/emails/letter", 0, []string{"job       " + id + "/2", "kind      render", "state     failed", "error     no", "          \uFFFD[31mtemplate"}},
-		{"show " + id + "/emails", 0, []string{"batch     " + id + "/1", "members   3: 1 failed, 2 available", id + "/2  letter  render  failed"}},
+		{"show " + id + "/emails", 0, []string{"batch     " + id + "/1", "members   3: 1 failed, 2 available", id + "/2  emails  letter  render  failed"}},
 		{"show " + alone, 0, []string{"job        " + alone + "/1", "state      succeeded", `arguments  {"to": "ada"}`, `result     {"sent": true}`}},
 		{"show " + alone + " -o json", 0, []string{`    "argsJson": "{\"to\": \"ada\"}",`}},
 		{"show " + id + "/emails/lettre", 1, []string{"heddle: node \"emails/lettre\" of workflow " + id + ": not found"}},
