@@ -92,7 +92,7 @@ func TestWorkflowsByUniqueKey(t *testing.T) {
 	p.picture("workflows-unique")
 	p.press(`.namefilter input`)
 	p.types("invoice" + enter)
-	p.sees("No run matches", `name:invoice unique:"order 8"`)
+	p.sees("No run matches", `invoice unique:"order 8"`)
 	p.click("Show all")
 	rows(3)
 	p.press(`.namefilter input`)

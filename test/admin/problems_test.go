@@ -52,14 +52,14 @@ func TestWhatBroke(t *testing.T) {
 		check(s.client.Submit(ctx, send.Job(n)))
 	}
 	p := open(t, s.url, "/", narrow)
-	p.sees("print/office is closed", "closed by anonymous; opens", "Queue billing has no worker", "451 4.7.500 <…>: <b>busy</b>", "9 jobs that use smtp/outlook.example failed")
+	p.sees("print/office is closed", "closed by anonymous; opens", "Queue billing has no worker", "e.g. 451 4.7.500 <reader", "@outlook.example>: <b>busy</b>", "9 jobs that use smtp/outlook.example failed")
 
 	// Jobs that fail for the second time are a problem at once.
 	for n := range 2 {
 		check(s.client.Submit(ctx, pay.Job(n)))
 	}
 	p.visit("/jobs?by=error&state=retryable")
-	p.sees("capture …: 401 Unauthorized")
+	p.sees("capture …: 401 Unauthorized", "e.g. capture ")
 	await.Until(t, "both payments wait for their second attempt", func() bool {
 		return s.count(`SELECT count(*) FROM heddle.jobs WHERE attempt = 1 AND run_at > now()`) == 2
 	})

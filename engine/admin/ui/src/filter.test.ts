@@ -98,8 +98,9 @@ test("the top box looks everywhere unless the line has filters of jobs", () => {
 });
 
 test("runs are searched with the terms of the command line", () => {
-  deepEqual(runSearchOf("etl: spring campaign"), { name: "etl: spring campaign" });
-  deepEqual(runSearchOf('spring campaign created:3d..2d unique:"order 8"'), { name: "spring campaign", created: "3d..2d", unique: "order 8" });
+  deepEqual(runSearchOf("etl: spring campaign"), { search: "etl: spring campaign" });
+  deepEqual(runSearchOf('spring campaign created:3d..2d unique:"order 8"'), { search: "spring campaign", created: "3d..2d", unique: "order 8" });
+  deepEqual(runSearchOf("name:nightly-etl"), { name: "nightly-etl" });
   for (const line of ["created:soon", "queue:bulk", "tag:a tag:b", "tag:"]) equal(typeof runSearchOf(line), "string", line);
 });
 

@@ -131,20 +131,20 @@ function hasSearchTerm(line: string): boolean {
 }
 
 /**
- * Reads a search for runs, which has the terms of "heddle list --by workflow". Text without a term is a name.
+ * Reads a search for runs, which has the terms of "heddle list --by workflow". Text without a term is the value of "search".
  * The result is the value of each term, or an error message.
  */
 export function runSearchOf(line: string): Record<string, string> | string {
-  if (!hasSearchTerm(line)) return { name: line };
+  if (!hasSearchTerm(line)) return { search: line };
   // A single key or tag may contain spaces without quotes.
   const words = readWords(line.replace(/^(unique:|tag:)\s*([^":\\]+)$/i, '$1"$2"'));
   const bare = words.filter(([t, word]) => t.value === word);
   const tokens = words.filter((word) => !bare.includes(word)).map(([t]) => t);
-  if (bare.length > 0) tokens.push({ name: "name", value: bare.map(([, word]) => word).join(" ") });
+  const text: Record<string, string> = bare.length > 0 ? { search: bare.map(([, word]) => word).join(" ") } : {};
   const unsupported = tokens.find((t) => !["name", "tag", "unique", "created"].includes(t.name));
   if (unsupported) return `${unsupported.name}: is not a filter for runs; use name:, tag:, unique: or created:`;
   const filter = repeatedName(writeTokens(tokens)) ?? filterOf(tokens, [], Date.now());
-  return typeof filter === "string" ? filter : Object.fromEntries(tokens.map((t) => [t.name, t.value]));
+  return typeof filter === "string" ? filter : { ...text, ...Object.fromEntries(tokens.map((t) => [t.name, t.value])) };
 }
 
 /** The search line of tokens. */

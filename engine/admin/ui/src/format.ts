@@ -173,9 +173,36 @@ export function isLockKind(kind: string | undefined): boolean {
   return builtinKinds.some((k) => k.name === kind && k.isOfLock);
 }
 
-/** What people call a node of a workflow: by its name, else by its kind and number, as others have the same kind. */
-export function nodeLabel(n: { node?: number; name?: string; kind?: string }): string {
-  return n.name || `${kindLabel(n.kind) || "node"} ${n.node ?? 0}`;
+/** A job or batch of a workflow, in any message of the API. */
+interface NamedNode {
+  node?: number;
+  name?: string;
+  kind?: string;
+  batchPath?: string;
+}
+
+/** Whether a node is in a batch inside another batch. The inner one usually stands for one item, such as a file. */
+export function isInItem({ batchPath = "" }: NamedNode): boolean {
+  return batchPath.includes("/");
+}
+
+/**
+ * What people call the nodes of one list, such as "part-7.csv/transform". The batches that contain all of them are omitted.
+ * A node without a name gets its number, unless its item identifies it.
+ */
+export function nodeLabels(nodes: readonly NamedNode[]): string[] {
+  const paths = nodes.map((n) => (n.batchPath ? n.batchPath.split("/") : []));
+  const firstDifference = paths[0]?.findIndex((name, depth) => paths.some((path) => path[depth] !== name));
+  const shared = nodes.every((n) => n.node === nodes[0]!.node) ? 0 : firstDifference === -1 ? paths[0]!.length : firstDifference;
+  const labels = nodes.map((n, i) => [...paths[i]!.slice(shared), n.name || kindLabel(n.kind) || "node"].join("/"));
+  const lastNodeOf = new Map(labels.map((label, i) => [label, nodes[i]!.node]));
+  const ambiguous = new Set(labels.filter((label, i) => lastNodeOf.get(label) !== nodes[i]!.node));
+  return nodes.map((n, i) => (n.name || (isInItem(n) && !ambiguous.has(labels[i]!)) ? labels[i]! : `${labels[i]} ${n.node ?? 0}`));
+}
+
+/** What people call a node on its own, such as "import/part-7.csv/transform". */
+export function nodeLabel(n: NamedNode): string {
+  return nodeLabels([n])[0]!;
 }
 
 /** A text of the engine as the beginning of a sentence. */

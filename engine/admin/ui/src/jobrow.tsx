@@ -8,7 +8,7 @@ import { token } from "./filter.ts";
 import type { Job } from "./gen/api.ts";
 import { href, withQuery } from "./router.ts";
 import { FlowState, Stands } from "./flowrow.tsx";
-import { capital, isKeyOfRow, kindLabel, shortId, unescaped } from "./format.ts";
+import { capital, isInItem, isKeyOfRow, kindLabel, nodeLabel, shortId, unescaped } from "./format.ts";
 import { ended, stateName, wordOf } from "./state.ts";
 import { builtinKinds } from "./tables.ts";
 
@@ -22,6 +22,11 @@ export function jobLabel(j: Job): string {
   return j.name || kindLabel(j.kind) || j.id || "job";
 }
 
+/** What people call a job where its batches are not shown. */
+export function labelWithItem(j: Job): string {
+  return isInItem(j) ? nodeLabel(j) : jobLabel(j);
+}
+
 /** What questions and answers call a job: by the unique key of its run, if there is one. */
 export function keyedLabel(label: string, key: string | undefined): string {
   return key ? `${label} of ${key}` : label;
@@ -32,9 +37,14 @@ export function isFlow(kind: string | undefined): boolean {
   return kind?.startsWith("flow:") ?? false;
 }
 
-/** Kind and name of a job. */
+/** The batches that contain a job, for the end of its label. */
+export function InBatch({ of }: { of: { batchPath?: string } }): JSX.Element | null {
+  return of.batchPath ? <span class="muted"> in {of.batchPath}</span> : null;
+}
+
+/** Kind, name and batch of a job. */
 export function JobName({ job }: { job: Job }): JSX.Element {
-  return <><b>{kindLabel(job.kind)}</b>{job.name && job.name !== job.kind ? <span class="muted"> {job.name}</span> : null}</>;
+  return <><b>{kindLabel(job.kind)}</b>{job.name && job.name !== job.kind ? <span class="muted"> {job.name}</span> : null}<InBatch of={job} /></>;
 }
 
 /** What tells a job from others of its kind: its unique key, and the start of its arguments. */

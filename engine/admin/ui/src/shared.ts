@@ -37,9 +37,9 @@ export { globalSearchOf, statesOf, token, tokensOf, writeTokens, filterOf, NO_CA
 export { FirstJob } from "./first.tsx";
 export { FlowState } from "./flowrow.tsx";
 export { parseSeconds, spanText } from "./form.ts";
-export { bytes, capital, clock, count, dateTime, day, duration, isLockKind, isRecord, keyOfRun, kindLabel, durationMillis, millis, nodeLabel, number, perSecondText, plural, relative, scheduledTime, short, shortCount, shortId, unescaped, zoneName } from "./format.ts";
+export { bytes, capital, clock, count, dateTime, day, duration, isInItem, isLockKind, isRecord, keyOfRun, kindLabel, durationMillis, millis, nodeLabel, nodeLabels, number, perSecondText, plural, relative, scheduledTime, short, shortCount, shortId, unescaped, zoneName } from "./format.ts";
 export { useCopy, useSubject } from "./frame.tsx";
-export { JobSummary, ErrorOrWorker, isFlow, jobColumns, jobHref, jobLabel, JobName, JobState, JobTime, keyedLabel, hasRunTime, shownArgs, triesText } from "./jobrow.tsx";
+export { JobSummary, ErrorOrWorker, InBatch, isFlow, jobColumns, jobHref, jobLabel, JobName, JobState, JobTime, keyedLabel, labelWithItem, hasRunTime, shownArgs, triesText } from "./jobrow.tsx";
 export { useKeys } from "./keyboard.ts";
 export { health, missingWorkflowId, refresh, totals, useView, workflowLive } from "./live.ts";
 export { useLoad } from "./load.ts";

@@ -33,9 +33,11 @@ export function Repaired({ of: { id, lastRepair } }: { of: Workflow }): JSX.Elem
   return <a href={href(`/workflows/${id}`, { view: "events", sel: node || null, mine: 1 })}>repaired <Ago at={at} />{author ? ` by ${author}` : ""}</a>;
 }
 
-/** "812 of 1,000": jobs that have ended. */
+/** "812 of 1,000": jobs that have finished. For a run that did not succeed, that would read as if all had failed or all had run. */
 export function progress(w: Workflow): string {
   const t = tally(jobsOf(w));
+  if (w.state === "STATE_FAILED" && t.failed > 0) return `${number(t.failed)} of ${number(t.total)} failed`;
+  if (w.state === "STATE_FAILED" || w.state === "STATE_CANCELLED") return `${number(t.succeeded)} of ${number(t.total)} succeeded`;
   return `${number(t.succeeded + t.failed + t.cancelled + t.skipped)} of ${number(t.total)}`;
 }
 
@@ -50,13 +52,14 @@ export function WorkflowState({ of }: { of: Workflow }): JSX.Element {
     ? <> <a class="tag warn" href={href("/jobs", { q: `workflow:${of.id} problem:${problem}` })}>{text}</a></> : null);
   const own = of.flow
     ? <FlowState of={of} paused={paused} />
+    : of.stopping ? <StateBadge state="cancelled" paused={paused}>stopping</StateBadge>
     : <StateBadge state={waits ? "scheduled" : of.state} paused={paused} />;
   return <>{own}{inside(stuck, plural(stuck, "stuck flow"), "stuck")}{inside(marked, `${plural(marked, "flow")} not undone`, "mark")}</>;
 }
 
-/** How far a workflow is. A flow has no known end, so it says where it stands, or why it has failed. */
+/** How far a run is, or why it has failed. A flow has no known end, so it says where it stands. */
 function Progress({ of }: { of: Workflow }): JSX.Element | null {
-  if (!of.flow) return <StackedBar counts={jobsOf(of)} />;
+  if (!of.flow && !of.error) return <StackedBar counts={jobsOf(of)} />;
   if (of.standing) return <Stands at={of.standing} />;
   const error = of.stuck?.error || of.error;
   return error ? <span class="error-line mono">{firstLine(error)}</span> : null;
@@ -65,8 +68,8 @@ function Progress({ of }: { of: Workflow }): JSX.Element | null {
 export const workflowColumns: Column<Workflow>[] = [
   { head: "Run", class: "bare whole", cell: (w) => <WorkflowName of={w} /> },
   { head: "State", class: "bare", cell: (w) => <WorkflowState of={w} /> },
-  { head: "Jobs", class: "num", cell: (w) => (w.flow ? null : progress(w)) },
-  { head: "Progress", class: "bare whole wide", cell: (w) => <Progress of={w} /> },
+  { head: "Jobs", class: "num nowrap", cell: (w) => (w.flow ? null : progress(w)) },
+  { head: "Details", class: "bare whole wide", cell: (w) => <Progress of={w} /> },
   { head: "Started", class: "nowrap", cell: (w) => <Ago at={w.createdAt} /> },
   { head: "Took", class: "num", cell: (w) => <ExecutionTime of={w} /> },
 ];

@@ -1,5 +1,6 @@
 import type { JSX } from "preact";
 import { asksToPassOver } from "../errtext.ts";
+import type { FailureGroup } from "../gen/api.ts";
 import { shownErrors } from "../tables.ts";
 import { Fold } from "./fold.tsx";
 
@@ -30,6 +31,11 @@ export function shownError(text: string): string {
 /** The first line of an error. */
 export function firstLine(text: string | undefined): string {
   return shownError(text ?? "").split("\n", 1)[0]!;
+}
+
+/** The error that the jobs of a group share, or else an example. */
+export function errorOfGroup({ commonError, exampleError }: FailureGroup): string {
+  return commonError || !exampleError ? firstLine(commonError) : `e.g. ${firstLine(exampleError)}`;
 }
 
 /** Where the stack begins: at Go's "goroutine 1 [running]:", or after eight lines of anything. */

@@ -40,7 +40,7 @@ export function Relatives({ workflowId, list: all = [], total: ofAll, none, pare
       <ul class="list">
         {list.map((r) => (
           <li key={r.node}>
-            <a class="grow clip" href={nodeHref(workflowId, r.node ?? 0, !!r.kind)}>{r.name || kindLabel(r.kind) || "batch"} <span class="muted">{r.kind ? (r.name ? kindLabel(r.kind) : `#${r.node}`) : "batch"}</span></a>
+            <a class="grow clip" href={nodeHref(workflowId, r.node ?? 0, !!r.kind)}>{r.name || kindLabel(r.kind) || "batch"} <span class="muted">{r.kind ? (r.name ? kindLabel(r.kind) : `#${r.node}`) : "batch"}{r.batchPath ? ` in ${r.batchPath}` : ""}</span></a>
             {conditionText(r.on) ? <span class="tag">{conditionText(r.on)}</span> : null}
             {r.died ? <DeadEdgeTag parent={parent ?? r.state} /> : null}
             <StateBadge state={r.state} />

@@ -11,7 +11,7 @@ import type { Source } from "./source.ts";
 
 type Cells = [string, string][];
 
-/** The columns of heddle list -o csv. Those of the arguments follow. */
+/** The columns of heddle list -o csv. Those of the arguments and the batch follow. */
 const jobColumns: [string, (j: Job) => string | undefined][] = [
   ["id", (j) => j.id], ["workflow", (j) => j.workflow], ["name", (j) => j.name], ["kind", (j) => j.kind], ["queue", (j) => j.queue],
   ["state", (j) => stateName(j.state)], ["attempts", (j) => String(j.attempt ?? 0)], ["created", (j) => j.createdAt], ["ended", (j) => j.finishedAt], ["error", (j) => j.error],
@@ -58,10 +58,15 @@ function keyCells(work: KeyedWork): Cells {
 
 export function jobCells(j: Job, sheet: Sheet): Cells {
   const own: Cells = jobColumns.map(([column, textOf]) => [column, textOf(j) ?? ""]);
+  const batch: Cells = j.batchPath ? [["batch", j.batchPath]] : [];
+  return [...own, ...argCells(j, sheet), ...batch];
+}
+
+function argCells(j: Job, sheet: Sheet): Cells {
   const args = j.argsJson ? parseJson(j.argsJson) : undefined;
-  if (!args) return j.args ? [...own, ["args_base64", j.args]] : own;
+  if (!args) return j.args ? [["args_base64", j.args]] : [];
   const fields = flattenArgs("args", args, 0);
-  return hasColumnsFor(fields, sheet) ? [...own, ...fields] : [...own, ["args", cellText(args)]];
+  return hasColumnsFor(fields, sheet) ? fields : [["args", cellText(args)]];
 }
 
 /** Whether each cell can have a column of its own, within MAX_ARG_COLUMNS. */

@@ -107,7 +107,7 @@ function Results({ text, as }: { text: string; as: string | undefined }): JSX.El
 
 function useWorkflows(ask: ListRequest | false): List<Workflow> {
   return useList<Workflow>(ask ? JSON.stringify(ask) : "", async (page, signal) => {
-    const answer = await call("WorkflowService/List", { ...page, ...ask, wholeFlows: true }, signal);
+    const answer = await call("WorkflowService/List", { ...page, ...ask, wholeFlows: true, withCauses: true }, signal);
     return { rows: answer.workflows ?? [], next: answer.nextPageToken ?? "", searchedBackTo: answer.searchedBackTo };
   }, (w) => w.id ?? "", 30_000);
 }

@@ -3,6 +3,7 @@ import { useState } from "preact/hooks";
 import { isOperator } from "../access.ts";
 import { thisInstant } from "../clock.ts";
 import { BulkBar, tickableRowsOf, TagActions, tickedOf } from "../components/bulk.tsx";
+import { firstLine } from "../components/failure.tsx";
 import { Fold } from "../components/fold.tsx";
 import { Loading, Notice } from "../components/notice.tsx";
 import { Share } from "../components/progress.tsx";
@@ -176,6 +177,12 @@ async function readGroups(filter: JobFilter, by: string, signal: AbortSignal): P
   return { ...answer, groups: groups.filter((g) => g !== templates || !isRecord(example?.job ?? {})) };
 }
 
+/** The error that a group's search term matches, with an example if parts of it vary. */
+function GroupError({ of: { key, exampleError } }: { of: JobGroup }): JSX.Element {
+  const example = exampleError && exampleError !== key ? <span class="lines mono muted">e.g. {firstLine(exampleError)}</span> : null;
+  return <><span class="error-line mono">{key || "(no error)"}</span>{example}</>;
+}
+
 function Groups({ filter, by, tokens }: { filter: JobFilter; by: string; tokens: Token[] }): JSX.Element {
   const read = useLoad(`groups ${by} ${param("state")} ${param("q")}`, (signal) => readGroups(filter, by, signal), 10_000);
   const link = (g: JobGroup): string => {
@@ -201,7 +208,7 @@ function Groups({ filter, by, tokens }: { filter: JobFilter; by: string; tokens:
               <Table
                 label={`Jobs by ${by}`} rows={groups} id={(g) => `${g.kind} ${g.key}`} link={link} holds
                 columns={[
-                  { head: by.charAt(0).toUpperCase() + by.slice(1), class: "bare whole wide", cell: (g) => (by === "error" ? <span class="error-line mono">{g.key || "(no error)"}</span> : <b>{(by === "kind" ? kindLabel(g.key) : g.key) || "(none)"}</b>) },
+                  { head: by.charAt(0).toUpperCase() + by.slice(1), class: "bare whole wide", cell: (g) => (by === "error" ? <GroupError of={g} /> : <b>{(by === "kind" ? kindLabel(g.key) : g.key) || "(none)"}</b>) },
                   ...(by === "error" || by === "call" ? [{ head: "Kind", class: "bare long", cell: (g: JobGroup) => kindLabel(g.kind) }] : []),
                   { head: "Jobs", class: "num", cell: (g) => number(g.jobs ?? 0) },
                   { head: "-Share", class: "bare whole wide", cell: (g) => <Share of={Number(g.jobs ?? 0) / largestCount} /> },

@@ -17,7 +17,7 @@ import { Flow } from "../flow.tsx";
 import { kindLabel, millis } from "../format.ts";
 import { useCopy, useSubject } from "../frame.tsx";
 import type { GetResponse, Job, JobServiceRelativesResponse, Reason, Workflow } from "../gen/api.ts";
-import { isFlow, jobLabel, JobState, keyedLabel, triesText } from "../jobrow.tsx";
+import { isFlow, jobLabel, JobState, keyedLabel, labelWithItem, triesText } from "../jobrow.tsx";
 import { useLoad, type Loaded } from "../load.ts";
 import { optionFacts } from "../options.ts";
 import { FailedWaiters, TargetFact, TargetLink, useWaiters, Waiters, waitersTitle } from "../otherruns.tsx";
@@ -68,7 +68,7 @@ function PlainJob({ j, around, run }: { j: Job; around: Loaded<JobServiceRelativ
   const graph = graphHref(j, around.data);
   // The ways out stand below the error.
   const failed = state === "failed" && !j.handled;
-  useSubject(jobLabel(j));
+  useSubject(labelWithItem(j));
   return (
     <>
       <Crumbs j={j} around={around.data} runKey={runKey} />
@@ -186,7 +186,7 @@ export function LoneFlow({ workflow, view }: { workflow: Workflow; view: JSX.Ele
 
 function actions(j: Job, around: JobServiceRelativesResponse | undefined, runKey: string | undefined, inGraph: boolean): Action[] {
   const state = stateName(j.state);
-  const t = { workflowId: j.workflowId ?? "", node: j.node ?? 1, label: keyedLabel(jobLabel(j), runKey), state, kind: j.kind, held: isHeld(j, around), trouble: j, inGraph };
+  const t = { workflowId: j.workflowId ?? "", node: j.node ?? 1, label: keyedLabel(labelWithItem(j), runKey), state, kind: j.kind, held: isHeld(j, around), trouble: j, inGraph };
   const [own, forms] = [jobActions(t), formActions(j, inGraph)];
   const retries = (a: Action): boolean => Boolean(a.commands?.[0]?.retry) || a.label.startsWith("Retry");
   const list = [...own.filter(retries), ...forms.filter(retries), ...[...own, ...forms].filter((a) => !retries(a))];

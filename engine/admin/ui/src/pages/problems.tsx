@@ -4,7 +4,7 @@ import { perform, type Action } from "../perform.ts";
 import { adviceFor } from "../advice.ts";
 import { More } from "../components/actions.tsx";
 import { confirm } from "../components/dialog.tsx";
-import { firstLine, shownError } from "../components/failure.tsx";
+import { errorOfGroup, firstLine, shownError } from "../components/failure.tsx";
 import { Fold } from "../components/fold.tsx";
 import { Table, type Column } from "../components/table.tsx";
 import { Ago } from "../components/time.tsx";
@@ -72,7 +72,7 @@ function titleOf({ title = "", subject = "" }: Problem): string {
 }
 
 function errorOf(p: Problem): string {
-  return shownError(p.failures?.commonError || (p.cause ?? ""));
+  return errorOfGroup(p.failures ?? {}) || shownError(p.cause ?? "");
 }
 
 /** Offers one retry for all causes with a resource in common. It shows the engine's count of what that would take. */

@@ -20,18 +20,18 @@ import { NameFilter } from "../components/namefilter.tsx";
 import { Chips } from "../components/search.tsx";
 
 export function WorkflowsPage(): JSX.Element {
-  const [state, name, unique, tag, start] = [param("state"), param("name"), param("unique"), param("tag"), param("start")];
-  const chips = Object.entries({ unique, tag, start, created: param("created") }).filter(([, value]) => value !== "").map(([chip, value]) => ({ name: chip, value }));
+  const [state, text, name, unique, tag, start] = [param("state"), param("search"), param("name"), param("unique"), param("tag"), param("start")];
+  const chips = Object.entries({ name, unique, tag, start, created: param("created") }).filter(([, value]) => value !== "").map(([chip, value]) => ({ name: chip, value }));
   const { states, wrong: wrongState } = statesOf(state, ["running", "succeeded", "failed", "cancelled"]);
   const period = filterOf(chips.filter((t) => t.name === "created"), [], thisInstant());
   const wrong = typeof period === "string" ? period : wrongState;
-  const list = useList<Workflow>(wrong ? "" : `workflows ${state} ${JSON.stringify([name, chips])}`, async (page, signal) => {
-    const answer = await call("WorkflowService/List", { ...page, ...(period as Pick<JobFilter, "from" | "to">), states, name, unique, tag, nameStart: start, wholeFlows: true }, signal);
+  const list = useList<Workflow>(wrong ? "" : `workflows ${state} ${JSON.stringify([text, chips])}`, async (page, signal) => {
+    const answer = await call("WorkflowService/List", { ...page, ...(period as Pick<JobFilter, "from" | "to">), states, search: text, name, unique, tag, nameStart: start, wholeFlows: true, withCauses: true }, signal);
     return { rows: answer.workflows ?? [], next: answer.nextPageToken ?? "", searchedBackTo: answer.searchedBackTo };
   }, (w) => w.id ?? "");
-  const filtered = state !== "" || name !== "" || chips.length > 0;
+  const filtered = state !== "" || text !== "" || chips.length > 0;
   const tabs = [
-    { value: "", label: "All" }, { value: "running", label: "Running or waiting", count: totals.value && name === "" && chips.length === 0 ? shortCount(totals.value.workflows) : undefined },
+    { value: "", label: "All" }, { value: "running", label: "Running or waiting", count: totals.value && text === "" && chips.length === 0 ? shortCount(totals.value.workflows) : undefined },
     { value: "succeeded", label: "Succeeded" }, { value: "failed", label: "Failed" }, { value: "cancelled", label: "Cancelled" },
   ];
   return (
@@ -39,14 +39,14 @@ export function WorkflowsPage(): JSX.Element {
       <SectionHeading />
       <Tabs name="state" label="Runs by state" now={state} tabs={tabs} />
       <div class="row">
-        <NameFilter value={name} label="Name, created:2h, unique:order-7 or tag:urgent" set={search} />
+        <NameFilter value={text} label="Name or key, created:2h or tag:urgent" set={search} />
         <Chips tokens={chips} remove={(t) => setQuery({ [t.name]: null, page: null })} />
-        {state === "" && name === "" && chips.length === 1 ? <TagActions tag={tag} /> : null}
+        {state === "" && text === "" && chips.length === 1 ? <TagActions tag={tag} /> : null}
         <NewRowsButton list={list} word="workflow" />
       </div>
       <Loading of={list.read} wrong={wrong}>
         {() => (list.rows.length === 0 && !list.next
-          ? filtered || param("page") ? <Nothing terms={writeTokens([{ name: "state", value: state }, { name: "name", value: name }, ...chips].filter((t) => t.value))} /> : <FirstJob />
+          ? filtered || param("page") ? <Nothing terms={`${text} ${writeTokens([{ name: "state", value: state }, ...chips].filter((t) => t.value))}`.trim()} /> : <FirstJob />
           : (
             <div class="panel">
               <Table label="Runs" columns={workflowColumns} rows={list.rows} id={(w) => w.id ?? ""} link={workflowHref} />

@@ -9,9 +9,9 @@ import { Icon } from "../components/icon.tsx";
 import { JsonView } from "../components/json.tsx";
 import { Failure } from "../components/notice.tsx";
 import { token } from "../filter.ts";
-import { duration, keyOfRun, kindLabel, millis, nodeLabel } from "../format.ts";
+import { duration, isInItem, keyOfRun, kindLabel, millis, nodeLabel } from "../format.ts";
 import type { Job, Relative } from "../gen/api.ts";
-import { isFlow, jobHref, jobLabel, JobState, keyedLabel, triesText } from "../jobrow.tsx";
+import { isFlow, jobHref, jobLabel, JobState, keyedLabel, labelWithItem, triesText } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
 import { TargetFact } from "../otherruns.tsx";
 import { needsExplanation, shownReasons } from "../reasons.ts";
@@ -32,7 +32,7 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
   const isExplained = job !== undefined && needsExplanation(job);
   const relatives = useLoad(state ? `relatives ${name} ${state}` : "", (s) => call("JobService/Relatives", { id: name }, s));
   const explanation = useLoad(isExplained ? `explain ${name} ${state}` : "", (s) => call("JobService/Explain", { id: name }, s), 4000);
-  const label = !job ? "" : card && card.node === 0 ? nodeLabel(job) : jobLabel(job);
+  const label = !job ? "" : card?.node === 0 ? nodeLabel(job) : labelWithItem(job);
   const isHeld = state === "failed" && (relatives.data?.after ?? []).some((r) => !r.fired && !r.died);
   const isInFlow = Boolean(model.workflow?.flow) || (relatives.data?.around ?? []).some((b) => b.flow);
   const actions = useOffered(
@@ -42,14 +42,14 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
   if (read.error?.code === "not_found" && !job) return <InspectBatch id={id} node={node} model={model} />;
   if (!job || !state) return read.error ? <Failure error={read.error} retry={read.reload} /> : <p class="loading" role="status">Loading…</p>;
   const took = millis(job.startedAt) !== undefined ? Math.max(0, (millis(job.finishedAt) ?? now.value) - millis(job.startedAt)!) : undefined;
-  const nameOfParent = (parent: number): string => relatives.data?.before?.find((r) => r.node === parent)?.name || `number ${parent}`;
+  const nameOfParent = (node: number): string => nodeLabel(relatives.data?.before?.find((r) => r.node === node) ?? { node });
   const shownError = job.stuck?.error || job.error;
   const reasons = isExplained ? shownReasons(explanation.data?.reasons, state) : [];
   const hasNoReasons = reasons.length === 0 && Boolean(explanation.data ?? explanation.error);
   return (
     <>
       <div class="wf-what">
-        <h2>{label}</h2>
+        <h2>{isInItem(job) || card?.node !== 0 ? jobLabel(job) : nodeLabel({ ...job, batchPath: "" })}</h2>
         <p class="row"><JobState job={job} />{job.cancelRequested && !ended(state) && !isFlow(job.kind) ? <span class="tag warn">cancel requested</span> : null}{isHeld ? <span class="tag warn">held</span> : null}</p>
         <EnclosingBatches around={relatives.data?.around} />
         <Dismissal job={job} />

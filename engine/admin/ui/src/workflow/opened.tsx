@@ -2,7 +2,7 @@
 // mosaic is HTML that lies over the drawing and moves with it.
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { nodeLabel, number } from "../format.ts";
+import { nodeLabels, number } from "../format.ts";
 import type { MembersResponse } from "../gen/api.ts";
 import { useLoad, type Loaded } from "../load.ts";
 import { useKeys } from "../keyboard.ts";
@@ -89,7 +89,8 @@ interface Member {
 }
 
 function membersOf(answer: MembersResponse | undefined): Member[] {
-  const jobs = (answer?.jobs ?? []).map((j) => ({ node: j.node ?? 0, label: nodeLabel(j), state: stateName(j.state) }));
+  const labels = nodeLabels(answer?.jobs ?? []);
+  const jobs = (answer?.jobs ?? []).map((j, i) => ({ node: j.node ?? 0, label: labels[i]!, state: stateName(j.state) }));
   const batches = (answer?.batches ?? []).map((b) => ({ node: b.node ?? 0, label: b.name || `batch ${b.node ?? 0}`, state: stateName(b.state) }));
   return [...jobs, ...batches].sort((a, b) => a.node - b.node);
 }

@@ -1,7 +1,7 @@
 // The rows of the timeline: cards in the order of the graph, boxes before what is
 // in them, jobs below their open card.
 import type { Span, TimelineJob, TimelineRow } from "../gen/api.ts";
-import { millis, nodeLabel } from "../format.ts";
+import { millis, nodeLabels } from "../format.ts";
 import { stateName, states, type StateName } from "../state.ts";
 import type { Graph } from "./graph.ts";
 import { differences, withoutShared, type Difference } from "./names.ts";
@@ -101,10 +101,11 @@ export function rowsOf(g: Graph, answer: readonly TimelineRow[], strips: Strips,
       from: Number.isFinite(from) ? from : undefined, to: Number.isFinite(to) ? to : undefined,
       strip: strips.get(group), pieces: [], state: undefined,
     });
-    for (const j of jobs.get(group) ?? []) {
+    const labels = nodeLabels(jobs.get(group) ?? []);
+    for (const [i, j] of (jobs.get(group) ?? []).entries()) {
       const pieces = (j.spans ?? []).map(pieceOf).filter((p) => p !== undefined);
       add({
-        key: `n${j.node}`, group, node: j.node ?? 0, depth: depth + 1, label: nodeLabel(j), height: JOB_H, isBox: false, opens: false,
+        key: `n${j.node}`, group, node: j.node ?? 0, depth: depth + 1, label: labels[i]!, height: JOB_H, isBox: false, opens: false,
         from: pieces[0]?.from, to: pieces.at(-1)?.to, strip: undefined, pieces, state: stateName(j.state),
       });
     }
