@@ -82,7 +82,7 @@ type Reader interface {
 	// Workflow reads a graph. It shows a lone job as a workflow with one node.
 	Workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workflow, error)
 	Workflows(ctx context.Context, req *heddlev1.ListRequest) (*heddlev1.ListResponse, error)
-	Graph(ctx context.Context, id uid.Workflow, maxCards int, hideReplaced bool) (*heddlev1.GraphResponse, error)
+	Graph(ctx context.Context, id uid.Workflow, req *heddlev1.GraphRequest) (*heddlev1.GraphResponse, error)
 	// Nodes returns a page of the direct members of batch, or of all nodes if batch is dag.NoBatch.
 	Nodes(ctx context.Context, id uid.Workflow, batch dag.ID, req *heddlev1.NodesRequest) (*heddlev1.NodesResponse, error)
 	Job(ctx context.Context, id uid.Job) (*heddlev1.Job, error)

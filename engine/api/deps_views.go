@@ -21,7 +21,7 @@ type Views interface {
 	TimelineOf(ctx context.Context, id uid.Workflow, req *heddlev1.TimelineRequest) (*heddlev1.TimelineResponse, error)
 	Events(ctx context.Context, id uid.Workflow, req *heddlev1.EventsRequest) (*heddlev1.EventsResponse, error)
 	// PlannedCards counts the jobs of a planned repair by card.
-	PlannedCards(ctx context.Context, preview *model.Preview, maxCards int32) ([]*heddlev1.PlannedCard, error)
+	PlannedCards(ctx context.Context, preview *model.Preview, req *heddlev1.OperationServicePlanRequest) ([]*heddlev1.PlannedCard, error)
 	// ErrorsOfRuns returns Workflow.error of failed runs.
 	ErrorsOfRuns(ctx context.Context, ids []uid.Workflow) (map[uid.Workflow]string, error)
 	// Waiters returns open waits for a run and its nodes, and whether there are more.

@@ -113,8 +113,8 @@ func (f *fake) Workflows(_ context.Context, req *heddlev1.ListRequest) (*heddlev
 		{Id: textID, Jobs: &heddlev1.Counts{Total: 3, Available: 3}}}}, f.ask(req)
 }
 
-func (f *fake) Graph(_ context.Context, _ uid.Workflow, maxCards int, _ bool) (*heddlev1.GraphResponse, error) {
-	return f.graph, f.ask(maxCards)
+func (f *fake) Graph(_ context.Context, _ uid.Workflow, req *heddlev1.GraphRequest) (*heddlev1.GraphResponse, error) {
+	return f.graph, f.ask(int(req.GetMaxCards()))
 }
 
 type nodesAsked struct {

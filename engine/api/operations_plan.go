@@ -34,7 +34,7 @@ func (s *operationService) Plan(ctx context.Context, req *connect.Request[heddle
 		err := s.runCommand(model.WithPlan(ctx, plan), command)
 		var cards []*heddlev1.PlannedCard
 		if err == nil && plan.Preview != nil && req.Msg.GetMaxCards() > 0 {
-			cards, err = s.workflows.views.PlannedCards(ctx, plan.Preview, req.Msg.GetMaxCards())
+			cards, err = s.workflows.views.PlannedCards(ctx, plan.Preview, req.Msg)
 		}
 		switch {
 		case isCommandRefusal(err):

@@ -78,11 +78,11 @@ func (s *workflowService) Graph(ctx context.Context, req *connect.Request[heddle
 	if err != nil {
 		return nil, err
 	}
-	cards := cmp.Or(req.Msg.GetMaxCards(), defaultCards)
-	if err := wire.Between("max_cards", cards, 1, maxCards); err != nil {
+	req.Msg.MaxCards = cmp.Or(req.Msg.GetMaxCards(), defaultCards)
+	if err := wire.Between("max_cards", req.Msg.GetMaxCards(), 1, maxCards); err != nil {
 		return nil, err
 	}
-	res, err := s.reader.Graph(ctx, id, int(cards), req.Msg.GetHideReplaced())
+	res, err := s.reader.Graph(ctx, id, req.Msg)
 	if err != nil {
 		return nil, err
 	}

@@ -19,7 +19,7 @@ type fakePages struct{ f *fake }
 
 func (fakePages) NoteCommand() {}
 
-func (fakePages) PlannedCards(context.Context, *model.Preview, int32) ([]*heddlev1.PlannedCard, error) {
+func (fakePages) PlannedCards(context.Context, *model.Preview, *heddlev1.OperationServicePlanRequest) ([]*heddlev1.PlannedCard, error) {
 	return nil, nil
 }
 

@@ -61,7 +61,7 @@ type Store interface {
 	RepairedRuns(ctx context.Context) (*model.RepairedRuns, error)
 	Queues(ctx context.Context) ([]*heddlev1.Queue, error)
 	Workflows(ctx context.Context, req *heddlev1.ListRequest) (*heddlev1.ListResponse, error)
-	WorkflowGraph(ctx context.Context, id uid.Workflow, maxCards int, hideReplaced bool) (*heddlev1.Workflow, *heddlev1.GraphResponse, error)
+	WorkflowGraph(ctx context.Context, id uid.Workflow, req *heddlev1.GraphRequest) (*heddlev1.Workflow, *heddlev1.GraphResponse, error)
 }
 
 // Node provides the data of the pages that is in this engine's memory.
@@ -294,7 +294,7 @@ func (p *Pages) readSight(ctx context.Context, view *heddlev1.View, since time.T
 		if err != nil {
 			return nil, err
 		}
-		sight.Workflow, sight.Cursor, err = p.sharedWorkflowOf(id, int(view.GetMaxCards()), view.GetHideReplaced()).changesAfter(ctx, view.GetSince(), since)
+		sight.Workflow, sight.Cursor, err = p.sharedWorkflowOf(id, view).changesAfter(ctx, view.GetSince(), since)
 		if err != nil {
 			return nil, err
 		}

@@ -57,7 +57,7 @@ func (f *fakePage) Workflows(context.Context, *heddlev1.ListRequest) (*heddlev1.
 	return &heddlev1.ListResponse{}, nil
 }
 
-func (f *fakePage) WorkflowGraph(_ context.Context, id uid.Workflow, _ int, _ bool) (*heddlev1.Workflow, *heddlev1.GraphResponse, error) {
+func (f *fakePage) WorkflowGraph(_ context.Context, id uid.Workflow, _ *heddlev1.GraphRequest) (*heddlev1.Workflow, *heddlev1.GraphResponse, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.workflows++

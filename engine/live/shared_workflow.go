@@ -17,8 +17,9 @@ import (
 // workflowKey identifies the viewers that can share the reads of a workflow.
 type workflowKey struct {
 	id           uid.Workflow
-	maxCards     int
+	maxCards     int32
 	hideReplaced bool
+	mergeBatches bool
 }
 
 // sharedWorkflow reads one workflow for all its viewers.
@@ -40,12 +41,12 @@ type workflowState struct {
 
 // sharedWorkflowOf finds or creates the sharedWorkflow of a workflow. It also drops those that nobody has asked for
 // within idleTimeout.
-func (p *Pages) sharedWorkflowOf(id uid.Workflow, maxCards int, hideReplaced bool) *sharedWorkflow {
+func (p *Pages) sharedWorkflowOf(id uid.Workflow, view *heddlev1.View) *sharedWorkflow {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
 	maps.DeleteFunc(p.workflows, func(_ workflowKey, shared *sharedWorkflow) bool { return now.Sub(shared.lastUsed) > idleTimeout })
-	k := workflowKey{id, maxCards, hideReplaced}
+	k := workflowKey{id, view.GetMaxCards(), view.GetHideReplaced(), view.GetMergeBatches()}
 	shared := p.workflows[k]
 	if shared == nil {
 		shared = &sharedWorkflow{}
@@ -54,7 +55,7 @@ func (p *Pages) sharedWorkflowOf(id uid.Workflow, maxCards int, hideReplaced boo
 		first := rand.Uint64()>>2 + 1
 		var previous *workflowState
 		shared.reading = newReading(p, workflowInterval, func(ctx context.Context) (*workflowState, error) {
-			w, g, err := p.store.WorkflowGraph(ctx, id, maxCards, hideReplaced)
+			w, g, err := p.store.WorkflowGraph(ctx, id, &heddlev1.GraphRequest{MaxCards: k.maxCards, HideReplaced: k.hideReplaced, MergeBatches: k.mergeBatches})
 			if err != nil {
 				return nil, err
 			}

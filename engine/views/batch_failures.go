@@ -20,7 +20,7 @@ func (v *Views) BatchFailures(ctx context.Context, id uid.Workflow, req *heddlev
 	if _, err := v.nodeCount(ctx, id); err != nil {
 		return nil, err
 	}
-	part := &heddlev1.JobFilter{WorkflowId: new(id.String()), Within: new(req.GetNode()), Card: req.Card}
+	part := &heddlev1.JobFilter{WorkflowId: new(id.String()), Within: new(req.GetNode()), Card: req.Card, MergeBatches: req.GetMergeBatches()}
 	f, err := v.newJobFilter(ctx, &heddlev1.JobServiceListRequest{
 		Filter: part,
 		States: []heddlev1.State{heddlev1.State_STATE_FAILED},

@@ -291,6 +291,7 @@ func (f *big) listsOfGraphs(add func(string, func(context.Context) (int, error))
 	for name, req := range map[string]*heddlev1.ListRequest{
 		"all": {}, "all/500": {PageSize: 500}, "last": {PageToken: last}, "running": {States: []heddlev1.State{running}}, "failed": {States: []heddlev1.State{heddlev1.State_STATE_FAILED}},
 		"cancelled": {States: []heddlev1.State{heddlev1.State_STATE_CANCELLED}}, "by name": {Name: "campaign-3"}, "by rare name": {Name: "needle"},
+		"by part of a name": {Search: "eedl"}, "by no text": {Search: "nobody's"}, "failed/with causes": {States: []heddlev1.State{heddlev1.State_STATE_FAILED}, WithCauses: true},
 		"by no name": {Name: "nobody's"}, "ended/by rare name": {Name: "needle", States: []heddlev1.State{ended}}, "running/by rare name": {Name: "needle", States: []heddlev1.State{running}},
 	} {
 		add("workflows/"+name, func(ctx context.Context) (int, error) {
@@ -344,7 +345,7 @@ func (f *big) graphs(add func(string, func(context.Context) (int, error))) {
 		of := func(what string, read func(context.Context) (int, error)) { add("graph/"+name+"/"+what, read) }
 		of("workflow", func(ctx context.Context) (int, error) { _, err := f.Workflow(ctx, id); return 1, err })
 		of("graph", func(ctx context.Context) (int, error) {
-			g, err := f.Graph(ctx, id, 0, false)
+			g, err := f.Graph(ctx, id, nil)
 			return len(g.GetCards()), err
 		})
 		of("mosaic", func(ctx context.Context) (int, error) {

@@ -32,19 +32,19 @@ func cardLimit(maxCards int) (int, error) {
 }
 
 // Graph returns the cards of the graph view, with their jobs counted by state. If there are more
-// than maxCards, some are merged; 0 means 400. The first read after an append computes the cards
+// than max_cards, some are merged; 0 means 400. The first read after an append computes the cards
 // again. If the graph is too large for that, all appended nodes go on one last card.
-func (v *Views) Graph(ctx context.Context, id uid.Workflow, maxCards int, hideReplaced bool) (*heddlev1.GraphResponse, error) {
-	_, resp, err := v.WorkflowGraph(ctx, id, maxCards, hideReplaced)
+func (v *Views) Graph(ctx context.Context, id uid.Workflow, req *heddlev1.GraphRequest) (*heddlev1.GraphResponse, error) {
+	_, resp, err := v.WorkflowGraph(ctx, id, req)
 	return resp, err
 }
 
 // WorkflowGraph returns a workflow together with the result of Graph.
-func (v *Views) WorkflowGraph(ctx context.Context, id uid.Workflow, maxCards int, hideReplaced bool) (*heddlev1.Workflow, *heddlev1.GraphResponse, error) {
-	if _, err := cardLimit(maxCards); err != nil {
-		return nil, nil, err
+func (v *Views) WorkflowGraph(ctx context.Context, id uid.Workflow, req *heddlev1.GraphRequest) (*heddlev1.Workflow, *heddlev1.GraphResponse, error) {
+	shown, err := v.loadCards(ctx, id, req)
+	if err == nil && req.GetBatch() != 0 {
+		shown.cardSet, err = v.cardsOfBatch(ctx, shown, req.GetBatch())
 	}
-	shown, err := v.loadCards(ctx, id, int32(maxCards), hideReplaced)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -42,6 +42,33 @@ func (cs *cardSet) version() int32 { return max(cs.lastNode, cs.repairedVersion)
 // noCard is the index of the card of a node that is on none.
 const noCard = -1
 
+// cardRequest is a request that refers to cards by their indexes, which depend on all these options.
+type cardRequest interface {
+	GetMaxCards() int32
+	GetHideReplaced() bool
+	GetMergeBatches() bool
+}
+
+// cardMerging says which cards are merged before they are shown.
+type cardMerging struct {
+	maxCards int
+	batches  bool // sibling batches of the same shape
+}
+
+// apply returns the merged picture, or p itself if nothing was merged, and the new index of each card.
+func (m cardMerging) apply(p *layout.Picture) (*layout.Picture, []int32) {
+	if !m.batches {
+		return p.Merge(m.maxCards)
+	}
+	stages, targets := p.MergeBatches()
+	shown, mergedInto := stages.Merge(m.maxCards)
+	shown.Groups = p.Groups
+	for i, stage := range targets {
+		targets[i] = mergedInto[stage]
+	}
+	return shown, targets
+}
+
 // cardCache is a cache of the most recently used sets of cards.
 type cardCache struct {
 	mu      sync.Mutex
@@ -49,20 +76,20 @@ type cardCache struct {
 }
 
 type cardCacheEntry struct {
-	id       uid.Workflow
-	maxCards int
-	cardSet  *cardSet
+	id      uid.Workflow
+	merging cardMerging
+	cardSet *cardSet
 }
 
 // cardCacheSize bounds the memory of the cache, since a set of cards can take some megabytes.
 const cardCacheSize = 16
 
 // get returns the cached cards of a workflow, or nil. The workflow may have grown since.
-func (c *cardCache) get(id uid.Workflow, maxCards int) *cardSet {
+func (c *cardCache) get(id uid.Workflow, merging cardMerging) *cardSet {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for i, entry := range c.entries {
-		if entry.id == id && entry.maxCards == maxCards {
+		if entry.id == id && entry.merging == merging {
 			c.entries = slices.Insert(slices.Delete(c.entries, i, i+1), 0, entry)
 			return entry.cardSet
 		}
@@ -70,23 +97,23 @@ func (c *cardCache) get(id uid.Workflow, maxCards int) *cardSet {
 	return nil
 }
 
-func (c *cardCache) put(id uid.Workflow, maxCards int, cs *cardSet) {
+func (c *cardCache) put(id uid.Workflow, merging cardMerging, cs *cardSet) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.entries = slices.DeleteFunc(c.entries, func(entry cardCacheEntry) bool { return entry.id == id && entry.maxCards == maxCards })
-	c.entries = slices.Insert(c.entries, 0, cardCacheEntry{id, maxCards, cs})
+	c.entries = slices.DeleteFunc(c.entries, func(entry cardCacheEntry) bool { return entry.id == id && entry.merging == merging })
+	c.entries = slices.Insert(c.entries, 0, cardCacheEntry{id, merging, cs})
 	c.entries = c.entries[:min(len(c.entries), cardCacheSize)]
 }
 
 // loadCardSet returns the cards of a workflow that has the given number of nodes. The first read after
 // an append computes and stores them again. If the graph is too large for that, all appended nodes
 // go on one last card.
-func (v *Views) loadCardSet(ctx context.Context, id uid.Workflow, maxCards int, nodes int32) (*cardSet, error) {
-	last := v.cardCache.get(id, maxCards)
+func (v *Views) loadCardSet(ctx context.Context, id uid.Workflow, merging cardMerging, nodes int32) (*cardSet, error) {
+	last := v.cardCache.get(id, merging)
 	if last != nil && last.nodeCount == nodes {
 		return last, nil
 	}
-	if cs, err := v.cardsWithCalls(ctx, id, maxCards, nodes, last); cs != nil || err != nil {
+	if cs, err := v.cardsWithCalls(ctx, id, merging, nodes, last); cs != nil || err != nil {
 		return cs, err
 	}
 	ranges, stored, err := v.readCards(ctx, id)
@@ -109,17 +136,17 @@ func (v *Views) loadCardSet(ctx context.Context, id uid.Workflow, maxCards int, 
 	if len(ranges) == 0 {
 		return v.cardsOfLoneJob(ctx, id)
 	}
-	cs := newCardSet(nodes, &ranges[0], stored, maxCards)
+	cs := newCardSet(nodes, &ranges[0], stored, merging)
 	if cs.lastNode <= cs.lastLaidOut || nodes > maxLayoutNodes {
-		v.cardCache.put(id, maxCards, cs)
+		v.cardCache.put(id, merging, cs)
 	}
 	return cs, nil
 }
 
-// newCardSet makes a set of at most maxCards cards from the stored ones. If the workflow has more
+// newCardSet makes a set of cards from the stored ones. If the workflow has more
 // nodes than those cover, it adds the card "appended".
-func newCardSet(nodes int32, ranges *db.GroupRange, stored *layout.Picture, maxCards int) *cardSet {
-	shown, mergedInto := stored.Merge(maxCards)
+func newCardSet(nodes int32, ranges *db.GroupRange, stored *layout.Picture, merging cardMerging) *cardSet {
+	shown, mergedInto := merging.apply(stored)
 	cs := &cardSet{
 		nodeCount:   nodes,
 		lastNode:    nodes,
@@ -129,7 +156,9 @@ func newCardSet(nodes int32, ranges *db.GroupRange, stored *layout.Picture, maxC
 	}
 	if shown != stored {
 		shown.Place()
-		cs.merged = string(shown.Merged)
+		if cs.merged == "" || shown.Merged != layout.ByShape { // the stored cards may be coarser already
+			cs.merged = string(shown.Merged)
+		}
 	}
 	cs.cards = shown.Cards
 	cs.edges = shown.Edges
@@ -277,12 +306,13 @@ type shownWorkflow struct {
 	id      uid.Workflow
 	now     time.Time
 	nodes   int32
+	merging cardMerging
 	cardSet *cardSet
 }
 
-// loadCards loads the cards of a workflow. A request names a card by its index, which depends on both options.
-func (v *Views) loadCards(ctx context.Context, id uid.Workflow, maxCards int32, hideReplaced bool) (*shownWorkflow, error) {
-	limit, err := cardLimit(int(maxCards))
+// loadCards loads the cards of a workflow.
+func (v *Views) loadCards(ctx context.Context, id uid.Workflow, req cardRequest) (*shownWorkflow, error) {
+	limit, err := cardLimit(int(req.GetMaxCards()))
 	if err != nil {
 		return nil, err
 	}
@@ -294,14 +324,15 @@ func (v *Views) loadCards(ctx context.Context, id uid.Workflow, maxCards int32, 
 	if err != nil {
 		return nil, err
 	}
-	cs, err := v.loadCardSet(ctx, id, limit, nodes)
-	if err == nil && hideReplaced {
-		cs, err = v.withoutReplacedNodes(ctx, id, limit, cs)
+	merging := cardMerging{maxCards: limit, batches: req.GetMergeBatches()}
+	cs, err := v.loadCardSet(ctx, id, merging, nodes)
+	if err == nil && req.GetHideReplaced() {
+		cs, err = v.withoutReplacedNodes(ctx, id, merging, cs)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("cards of workflow %s: %w", id, err)
 	}
-	return &shownWorkflow{id: id, now: now, nodes: nodes, cardSet: cs}, nil
+	return &shownWorkflow{id: id, now: now, nodes: nodes, merging: merging, cardSet: cs}, nil
 }
 
 // nodeCount returns the number of nodes of a workflow, which is 1 for a lone job.

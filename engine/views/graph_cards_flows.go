@@ -77,7 +77,7 @@ func (v *Views) readBatchSums(ctx context.Context, ids []uid.Workflow) ([]db.Bat
 // cardsWithCalls returns the cards of a workflow that has calls, or nil if it has none. last is
 // the cached set of cards, or nil. That is still valid if only calls were added since, so the
 // function first checks just the new nodes.
-func (v *Views) cardsWithCalls(ctx context.Context, id uid.Workflow, maxCards int, nodes int32, last *cardSet) (*cardSet, error) {
+func (v *Views) cardsWithCalls(ctx context.Context, id uid.Workflow, merging cardMerging, nodes int32, last *cardSet) (*cardSet, error) {
 	own, _, err := v.readOwnBatches(ctx, []uid.Workflow{id})
 	if err != nil || own[id] == nil || nodes == 1 {
 		return nil, err
@@ -101,19 +101,19 @@ func (v *Views) cardsWithCalls(ctx context.Context, id uid.Workflow, maxCards in
 		}
 	}
 	if cs == nil {
-		cs, err = v.cardsOfOwnNodes(ctx, id, maxCards, ownSpansAfter)
+		cs, err = v.cardsOfOwnNodes(ctx, id, merging, ownSpansAfter)
 		if err != nil {
 			return nil, err
 		}
 	}
 	cs.nodeCount = nodes
 	cs.hasCalls = true
-	v.cardCache.put(id, maxCards, cs)
+	v.cardCache.put(id, merging, cs)
 	return cs, nil
 }
 
 // cardsOfOwnNodes makes the cards of a workflow's own nodes. ownSpansAfter returns the ranges of the own nodes after a given one.
-func (v *Views) cardsOfOwnNodes(ctx context.Context, id uid.Workflow, maxCards int, ownSpansAfter func(int32) ([]db.MemberSpansRow, error)) (*cardSet, error) {
+func (v *Views) cardsOfOwnNodes(ctx context.Context, id uid.Workflow, merging cardMerging, ownSpansAfter func(int32) ([]db.MemberSpansRow, error)) (*cardSet, error) {
 	ranges, stored, err := v.readCards(ctx, id)
 	if err != nil {
 		return nil, err
@@ -132,7 +132,7 @@ func (v *Views) cardsOfOwnNodes(ctx context.Context, id uid.Workflow, maxCards i
 	}
 	if size > 0 && laidOut+size <= maxLayoutNodes {
 		spans := append([]db.MemberSpansRow{{Lo: 1, Hi: laidOut}}, added...)
-		cs, err := v.layOutSpans(ctx, id, maxCards, spans)
+		cs, err := v.layOutSpans(ctx, id, merging, spans)
 		if cs != nil || err != nil {
 			return cs, err
 		}
@@ -143,17 +143,17 @@ func (v *Views) cardsOfOwnNodes(ctx context.Context, id uid.Workflow, maxCards i
 			return nil, err
 		}
 		if didStore {
-			return v.cardsOfOwnNodes(ctx, id, maxCards, ownSpansAfter)
+			return v.cardsOfOwnNodes(ctx, id, merging, ownSpansAfter)
 		}
 	}
 	if len(ranges) == 0 {
 		return v.cardsOfLoneJob(ctx, id)
 	}
 	if size == 0 {
-		return newCardSet(laidOut, &ranges[0], stored, maxCards), nil
+		return newCardSet(laidOut, &ranges[0], stored, merging), nil
 	}
 	// There are too many new nodes to lay out, so they all go on the card "appended".
-	cs := newCardSet(added[len(added)-1].Hi, &ranges[0], stored, maxCards)
+	cs := newCardSet(added[len(added)-1].Hi, &ranges[0], stored, merging)
 	group := int32(len(cs.cards) - 1)
 	card := &cs.cards[group]
 	card.Size = size
@@ -235,13 +235,13 @@ func (v *Views) readSpans(ctx context.Context, id uid.Workflow, spans []db.Membe
 }
 
 // layOutSpans lays out some ranges of nodes, or returns nil if they have too many edges. Such cards are not stored.
-func (v *Views) layOutSpans(ctx context.Context, id uid.Workflow, maxCards int, spans []db.MemberSpansRow) (*cardSet, error) {
+func (v *Views) layOutSpans(ctx context.Context, id uid.Workflow, merging cardMerging, spans []db.MemberSpansRow) (*cardSet, error) {
 	g, numbers, err := v.readSpans(ctx, id, spans)
 	if g == nil {
 		return nil, err
 	}
 	all := layout.Group(g)
-	shown, mergedInto := all.Merge(maxCards)
+	shown, mergedInto := merging.apply(all)
 	shown.Place()
 	last := numbers[g.Len()]
 	cs := &cardSet{

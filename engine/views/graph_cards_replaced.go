@@ -10,7 +10,7 @@ import (
 )
 
 // withoutReplacedNodes returns the cards of the current execution. all has the cards of all nodes, as they are stored.
-func (v *Views) withoutReplacedNodes(ctx context.Context, id uid.Workflow, maxCards int, all *cardSet) (*cardSet, error) {
+func (v *Views) withoutReplacedNodes(ctx context.Context, id uid.Workflow, merging cardMerging, all *cardSet) (*cardSet, error) {
 	if all.isLoneJob {
 		return all, nil
 	}
@@ -22,13 +22,13 @@ func (v *Views) withoutReplacedNodes(ctx context.Context, id uid.Workflow, maxCa
 	for _, r := range replaced {
 		version += r.Hi - r.Lo + 1
 	}
-	if cached := v.repairedCardCache.get(id, maxCards); cached != nil && cached.version() == version && cached.hasCalls == all.hasCalls {
+	if cached := v.repairedCardCache.get(id, merging); cached != nil && cached.version() == version && cached.hasCalls == all.hasCalls {
 		return cached, nil
 	}
 	spans, size := all.spansWithout(replaced)
 	var cs *cardSet
 	if size <= maxLayoutNodes {
-		cs, err = v.layOutSpans(ctx, id, maxCards, spans)
+		cs, err = v.layOutSpans(ctx, id, merging, spans)
 		if err != nil {
 			return nil, err
 		}
@@ -37,7 +37,7 @@ func (v *Views) withoutReplacedNodes(ctx context.Context, id uid.Workflow, maxCa
 		cs = all.restrictedTo(spans)
 	}
 	cs.hasCalls, cs.repairedVersion = all.hasCalls, version
-	v.repairedCardCache.put(id, maxCards, cs)
+	v.repairedCardCache.put(id, merging, cs)
 	return cs, nil
 }
 

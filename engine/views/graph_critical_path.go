@@ -2,6 +2,7 @@ package views
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sort"
@@ -26,7 +27,7 @@ const maxPathSteps = 1000
 // to the one that released or added it. In the response, a batch that has ended comes after its members,
 // and any other batch before them.
 func (v *Views) CriticalPath(ctx context.Context, id uid.Workflow, req *heddlev1.CriticalPathRequest) (*heddlev1.CriticalPathResponse, error) {
-	w, err := v.loadCards(ctx, id, req.GetMaxCards(), req.GetHideReplaced())
+	w, err := v.loadCards(ctx, id, req)
 	if err != nil {
 		return nil, err
 	}
@@ -45,9 +46,10 @@ func (v *Views) CriticalPath(ctx context.Context, id uid.Workflow, req *heddlev1
 	}
 	slices.Reverse(walk.path)
 	resp := &heddlev1.CriticalPathResponse{More: walk.more}
+	paths := batchPathFields{}
 	for _, node := range walk.path {
 		summary := walk.summaries[node]
-		resp.Steps = append(resp.Steps, &heddlev1.PathStep{
+		step := &heddlev1.PathStep{
 			Node:       node,
 			Group:      w.cardSet.cardOf(node),
 			Name:       summary.Name,
@@ -57,9 +59,11 @@ func (v *Views) CriticalPath(ctx context.Context, id uid.Workflow, req *heddlev1
 			ReleasedAt: walk.releasedAt(summary),
 			StartedAt:  tables.ProtoTimeOfColumn(summary.StartedAt),
 			FinishedAt: tables.ProtoTimeOfColumn(summary.FinishedAt),
-		})
+		}
+		paths.add(id, summary.Batch, &step.BatchPath)
+		resp.Steps = append(resp.Steps, step)
 	}
-	if err := walk.showLostTime(ctx, resp.GetSteps()); err != nil {
+	if err := errors.Join(walk.showLostTime(ctx, resp.GetSteps()), paths.fill(ctx, v.readDB)); err != nil {
 		return nil, fmt.Errorf("compute the critical path of workflow %s: %w", id, err)
 	}
 	return resp, nil

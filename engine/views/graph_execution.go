@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/heddle-io/heddle/dag"
+	"github.com/heddle-io/heddle/dag/layout"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/engine/views/paging"
@@ -89,7 +90,7 @@ func (f *cardFigures) addActivity(group int32, start time.Time, end pgtype.Times
 
 // finish completes the figures, once the cards have their states and all activity has been added.
 func (f *cardFigures) finish() {
-	if cs := f.cardSet; cs.merged != "" || cs.lastNode > cs.lastLaidOut {
+	if cs := f.cardSet; cs.merged != "" && cs.merged != string(layout.ByShape) || cs.lastNode > cs.lastLaidOut {
 		f.countBoxesByBatches()
 	}
 	for _, node := range f.run.GetOutOfDate() {

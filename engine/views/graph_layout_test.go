@@ -26,7 +26,7 @@ func TestCardsOfAppendedNodes(t *testing.T) {
 	}
 	graph := func() *heddlev1.GraphResponse {
 		t.Helper()
-		g, err := s.Graph(t.Context(), out.ID, 0, false)
+		g, err := s.Graph(t.Context(), out.ID, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -41,7 +41,7 @@ func TestCardsOfAppendedNodes(t *testing.T) {
 	var all sync.WaitGroup
 	for range 4 {
 		all.Go(func() {
-			if _, err := s.Graph(t.Context(), out.ID, 0, false); err != nil {
+			if _, err := s.Graph(t.Context(), out.ID, nil); err != nil {
 				t.Error(err)
 			}
 		})
@@ -79,7 +79,7 @@ func TestCardsOfALoneJobThatGrew(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g, err := s.Graph(t.Context(), out.ID, 0, false)
+	g, err := s.Graph(t.Context(), out.ID, nil)
 	if err != nil || len(g.Cards) != 2 || len(g.Edges) != 1 || g.Cards[0].Kind != "mail" || g.Cards[1].Kind != "reply" {
 		t.Fatalf("%v, %v", g, err)
 	}

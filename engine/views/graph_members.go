@@ -2,6 +2,7 @@ package views
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -47,7 +48,7 @@ func spansContain(spans []cardSpan, node int32) bool {
 
 // Mosaic returns the state of every node on a card, in the order of their numbers.
 func (v *Views) Mosaic(ctx context.Context, id uid.Workflow, req *heddlev1.MosaicRequest) (*heddlev1.MosaicResponse, error) {
-	w, err := v.loadCards(ctx, id, req.GetMaxCards(), req.GetHideReplaced())
+	w, err := v.loadCards(ctx, id, req)
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +120,7 @@ func (v *Views) Members(ctx context.Context, id uid.Workflow, req *heddlev1.Memb
 	if after.ID != id {
 		return nil, tables.Invalid("page_token %q belongs to another workflow", req.GetPageToken())
 	}
-	w, err := v.loadCards(ctx, id, req.GetMaxCards(), req.GetHideReplaced())
+	w, err := v.loadCards(ctx, id, req)
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +148,7 @@ func (v *Views) Members(ctx context.Context, id uid.Workflow, req *heddlev1.Memb
 		}
 		resp.Jobs = append(resp.Jobs, job)
 	}
-	return resp, v.showTroubles(ctx, resp.Jobs...)
+	return resp, errors.Join(v.showTroubles(ctx, resp.Jobs...), v.showBatchPaths(ctx, resp.Jobs...))
 }
 
 // readCardMembers reads up to size nodes of a card that come after the given one. next is the node after

@@ -10,10 +10,9 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
-// PlannedCards counts the jobs of a planned repair by the cards that Graph returns for the same maxCards.
-func (v *Views) PlannedCards(ctx context.Context, preview *model.Preview, maxCards int32) ([]*heddlev1.PlannedCard, error) {
-	const hideReplaced = true
-	shown, err := v.loadCards(ctx, preview.Run, maxCards, hideReplaced)
+// PlannedCards counts the jobs of a planned repair by the cards that Graph returns for the same options.
+func (v *Views) PlannedCards(ctx context.Context, preview *model.Preview, req *heddlev1.OperationServicePlanRequest) ([]*heddlev1.PlannedCard, error) {
+	shown, err := v.loadCards(ctx, preview.Run, &heddlev1.GraphRequest{MaxCards: req.GetMaxCards(), HideReplaced: true, MergeBatches: req.GetMergeBatches()})
 	if err != nil {
 		return nil, err
 	}

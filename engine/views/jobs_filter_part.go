@@ -37,11 +37,14 @@ func (f *jobFilter) narrowToPart(ctx context.Context, v *Views, asked *heddlev1.
 	if asked == nil {
 		return nil
 	}
+	narrowToCard := func(ctx context.Context, v *Views, node int32) error {
+		return f.narrowToCard(ctx, v, node, asked.GetMergeBatches())
+	}
 	for _, condition := range []struct {
 		field  string
 		node   *int32
 		narrow func(context.Context, *Views, int32) error
-	}{{"filter.within", asked.Within, f.narrowToBatchesWithin}, {"filter.card", asked.Card, f.narrowToCard}} {
+	}{{"filter.within", asked.Within, f.narrowToBatchesWithin}, {"filter.card", asked.Card, narrowToCard}} {
 		switch {
 		case condition.node == nil:
 			continue
@@ -77,11 +80,12 @@ func (f *jobFilter) narrowToBatchesWithin(ctx context.Context, v *Views, batch i
 	return err
 }
 
-func (f *jobFilter) narrowToCard(ctx context.Context, v *Views, node int32) error {
-	const hideReplaced = true // as on the admin page, unless the node itself was replaced
-	shown, err := v.loadCards(ctx, *f.workflow, cardsOfAdminPage, hideReplaced)
+func (f *jobFilter) narrowToCard(ctx context.Context, v *Views, node int32, mergeBatches bool) error {
+	req := &heddlev1.GraphRequest{MaxCards: cardsOfAdminPage, HideReplaced: true, MergeBatches: mergeBatches}
+	shown, err := v.loadCards(ctx, *f.workflow, req)
 	if err == nil && shown.cardSet.cardOf(node) == noCard {
-		shown, err = v.loadCards(ctx, *f.workflow, cardsOfAdminPage, !hideReplaced)
+		req.HideReplaced = false // the node itself was replaced
+		shown, err = v.loadCards(ctx, *f.workflow, req)
 	}
 	if err != nil {
 		return err

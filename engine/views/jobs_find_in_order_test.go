@@ -44,7 +44,7 @@ type runPart struct {
 // partsOfRun returns the whole workflow, each of its batches, and each of its cards.
 func partsOfRun(t *testing.T, s *opened, id uid.Workflow) []runPart {
 	t.Helper()
-	w, graph, err := s.WorkflowGraph(t.Context(), id, 0, false)
+	w, graph, err := s.WorkflowGraph(t.Context(), id, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -69,9 +69,9 @@ func TestReadsOfADeletedWorkflow(t *testing.T) {
 	ctx := context.Background()
 	for name, read := range map[string]func(uid.Workflow) error{
 		"workflow": func(id uid.Workflow) error { _, err := s.Workflow(ctx, id); return err },
-		"graph":    func(id uid.Workflow) error { _, err := s.Graph(ctx, id, 0, false); return err },
+		"graph":    func(id uid.Workflow) error { _, err := s.Graph(ctx, id, nil); return err },
 		"few cards": func(id uid.Workflow) error {
-			_, err := s.Graph(ctx, id, 2, false)
+			_, err := s.Graph(ctx, id, &heddlev1.GraphRequest{MaxCards: 2})
 			return err
 		},
 		"nodes": func(id uid.Workflow) error {

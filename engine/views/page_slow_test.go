@@ -34,7 +34,7 @@ func TestCardsAgree(t *testing.T) {
 			states[n] = heddlev1.State_STATE_AVAILABLE
 		}
 		for _, maxCards := range []int32{0, 7, 2} {
-			w, g, err := s.WorkflowGraph(ctx, id, int(maxCards), false)
+			w, g, err := s.WorkflowGraph(ctx, id, &heddlev1.GraphRequest{MaxCards: maxCards})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -200,11 +200,11 @@ func TestTimelineStrips(t *testing.T) {
 	rng := rand.New(rand.NewPCG(13, 14))
 	for range 6 {
 		id := played(t, s, reign, rng, dagtest.Shape{Nodes: 40, Edges: 30, Plain: true}, 5+rng.IntN(60))
-		_, g, err := s.WorkflowGraph(ctx, id, 0, false)
+		_, g, err := s.WorkflowGraph(ctx, id, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		p, err := s.loadCardSet(ctx, id, defaultCards, int32(len(allStates(t, s, id))))
+		p, err := s.loadCardSet(ctx, id, cardMerging{maxCards: defaultCards}, int32(len(allStates(t, s, id))))
 		if err != nil {
 			t.Fatal(err)
 		}

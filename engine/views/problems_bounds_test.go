@@ -320,7 +320,7 @@ func TestTheSearchSkipsToleratedFailuresInNestedBatches(t *testing.T) {
 // toleratedOnCards returns the tolerated and the failed jobs of the cards with failures, by label.
 func (s *problemScene) toleratedOnCards(run uid.Workflow) string {
 	s.t.Helper()
-	graph, err := s.Graph(s.t.Context(), run, 0, false)
+	graph, err := s.Graph(s.t.Context(), run, nil)
 	if err != nil {
 		s.t.Fatal(err)
 	}

@@ -449,7 +449,7 @@ func TestGraphCards(t *testing.T) {
 	ctx := context.Background()
 	id := campaign(t, s)
 	end(t, s, id, 1, dag.Succeeded, "")
-	g, err := s.Graph(ctx, id, 0, false)
+	g, err := s.Graph(ctx, id, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -477,7 +477,7 @@ func TestGraphCards(t *testing.T) {
 	if len(g.Edges) != 2 || g.Merged != "" || int(g.Groups) != len(g.Cards) {
 		t.Errorf("%d edges, merged %q, %d groups of %d cards", len(g.Edges), g.Merged, g.Groups, len(g.Cards))
 	}
-	small, err := s.Graph(ctx, id, 2, false)
+	small, err := s.Graph(ctx, id, &heddlev1.GraphRequest{MaxCards: 2})
 	if err != nil || len(small.Cards) > 2 || small.Merged != "rank" || small.Groups != g.Groups {
 		t.Errorf("merged: %v, %v", small, err)
 	}
@@ -490,17 +490,17 @@ func TestGraphCards(t *testing.T) {
 	}
 	exec(t, s, `INSERT INTO jobs (workflow_id, run_at, node, route, state, priority, max_attempts, batch) VALUES ($1, now() - interval '1 minute', 8, 1, 1, 2, 10, 0)`, id)
 	exec(t, s, `UPDATE workflows SET next_node = $2, total = total + 1 WHERE id = $1`, id, maxLayoutNodes+2) // too large for another layout
-	g, err = s.Graph(ctx, id, 0, false)
+	g, err = s.Graph(ctx, id, nil)
 	if err != nil || g.Cards[len(g.Cards)-1].Label != "appended" || g.Cards[len(g.Cards)-1].Counts.Available != 1 {
 		t.Errorf("appended: %v, %v", g, err)
 	}
 	alone := lone("mail")
 	submitOne(t, s, alone)
-	g, err = s.Graph(ctx, alone.ID, 0, false)
+	g, err = s.Graph(ctx, alone.ID, nil)
 	if err != nil || len(g.Cards) != 1 || g.Cards[0].State != heddlev1.State_STATE_AVAILABLE || g.Cards[0].Counts.Total != 1 {
 		t.Errorf("lone job: %v, %v", g, err)
 	}
-	if _, err := s.Graph(ctx, id, 3000, false); !errors.Is(err, model.ErrInvalid) {
+	if _, err := s.Graph(ctx, id, &heddlev1.GraphRequest{MaxCards: 3000}); !errors.Is(err, model.ErrInvalid) {
 		t.Errorf("3000 cards: %v", err)
 	}
 }

@@ -105,7 +105,7 @@ func TestTheOverviewSkipsToleratedFlowsUnlessTheyOweCompensation(t *testing.T) {
 	if read := s.wantProblems("bounded.part fails", `flow:owing has the compensation status "undo failed"`); read > 3 {
 		t.Errorf("the search has read %d tolerated failures, want only the first page", read)
 	}
-	for _, card := range must(s.unbounded.Graph(s.ctx, uid.Workflow(uuid.MustParse(run.ID())), 0, false)).GetCards() {
+	for _, card := range must(s.unbounded.Graph(s.ctx, uid.Workflow(uuid.MustParse(run.ID())), nil)).GetCards() {
 		if current := card.GetCurrent(); card.GetNode() == 1 && current.GetTolerated() != 12 {
 			t.Errorf("the batch has %v, want 12 tolerated flows", current)
 		}
