@@ -137,9 +137,10 @@ func TestBatchesCollapse(t *testing.T) {
 	})
 	wf := heddle.NewWorkflow("billing")
 	shops := wf.Batch("shops")
+	papers := []string{"invoice", "quote", "receipt", "notice"} // too few shops have the same shape to be merged
 	for i := range 13 {
 		shop := shops.Batch(fmt.Sprintf("shop %d", i), heddle.BatchOptions{Tolerance: heddle.Percent(50)})
-		invoice := shop.Add(render.Job("invoice", heddle.JobOptions{Name: "invoice"}))
+		invoice := shop.Add(render.Job("invoice", heddle.JobOptions{Name: papers[i%len(papers)]}))
 		shop.Add(charge.Job(i)).After(invoice)
 		shop.Add(charge.Job(100 + i)).After(invoice)
 	}

@@ -124,9 +124,9 @@ async function follow(stop: AbortSignal): Promise<void> {
       if (silentStreams >= 2 || !(await inSlot(stop, watch))) await poll(stop);
     } catch (e) {
       if (stop.aborted || isAbort(e)) return;
-      const { hideReplaced, ...olderView } = wantedView.peek();
-      if (hideReplaced && e instanceof RpcError && namesField(e.message, "hideReplaced")) {
-        wantedView.value = olderView; // an older engine has responded; this restarts the stream
+      const rejected = (["hideReplaced", "mergeBatches"] as const).find((field) => wantedView.peek()[field] && e instanceof RpcError && namesField(e.message, field));
+      if (rejected) {
+        wantedView.value = { ...wantedView.peek(), [rejected]: undefined }; // an older engine has responded; this restarts the stream
         return;
       }
       const watchedId = wantedView.peek().workflowId;

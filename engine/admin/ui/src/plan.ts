@@ -7,11 +7,11 @@ import { call } from "./rpc.ts";
 const MAX_CARDS = 1000; // JobFilter.card assumes this number
 
 /** Every request about a graph's cards needs the same options, because they decide the numbers of the cards. */
-export const CARD_OPTIONS = { maxCards: MAX_CARDS, hideReplaced: true };
+export const CARD_OPTIONS = { maxCards: MAX_CARDS, hideReplaced: true, mergeBatches: true };
 
 /** The plans of at most 10 commands, in their order. */
 export async function plansOf(commands: PlannedCommand[], signal?: AbortSignal, withCards = false): Promise<Plan[]> {
-  const answer = await call("OperationService/Plan", { commands, ...(withCards ? { maxCards: MAX_CARDS } : {}) }, signal);
+  const answer = await call("OperationService/Plan", { commands, ...(withCards ? { maxCards: MAX_CARDS, mergeBatches: true } : {}) }, signal);
   return (answer.plans ?? []).map((p) => (p.startedRuns ? { ...p, notes: [...(p.notes ?? []), ...startedNotes(p.startedRuns)] } : p));
 }
 

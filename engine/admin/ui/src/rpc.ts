@@ -48,7 +48,7 @@ export function explain(e: unknown): string {
 const listsWithoutInternals: readonly Unary[] = ["JobService/List", "WorkflowService/List", "FlowService/Standings"];
 
 /** Fields that only refine a response. A request is repeated without one that an older engine rejects. */
-const optionalFields = ["hideInternals", "hideReplaced", "maxCards"];
+const optionalFields = ["hideInternals", "hideReplaced", "maxCards", "mergeBatches"];
 
 /** Calls a method, for example call("JobService/Get", { id }). */
 export async function call<M extends Unary>(method: M, request: Request<M>, signal?: AbortSignal): Promise<Response<M>> {
@@ -57,6 +57,8 @@ export async function call<M extends Unary>(method: M, request: Request<M>, sign
   const text = await body(answer, signal);
   const rejected = !answer.ok && optionalFields.find((field) => sent[field] !== undefined && namesField(text, field));
   if (rejected) return call(method, { ...request, [rejected]: undefined }, signal);
+  const filter = sent["filter"] as { mergeBatches?: boolean } | undefined;
+  if (!answer.ok && filter?.mergeBatches && namesField(text, "mergeBatches")) return call(method, { ...request, filter: { ...filter, mergeBatches: undefined } }, signal);
   if (!answer.ok) throw refusal(answer.status, text);
   try {
     return JSON.parse(text) as Response<M>;

@@ -42,14 +42,16 @@ export function StackedBar({ counts, class: extra }: { counts: Counts | undefine
   );
 }
 
-/** The counts in words: only those that are not zero. With link, each leads somewhere. */
-export function Legend({ counts, link }: { counts: Counts | undefined; link?: (states: string) => string }): JSX.Element {
+/** The counts in words: only those that are not zero. With link, each leads somewhere. Harmless failures are counted under their own words, and are not red. */
+export function Legend({ counts, link, harmless = {} }: { counts: Counts | undefined; link?: (states: string) => string; harmless?: Record<string, number> }): JSX.Element {
   const t = tally(counts);
+  const apart = Object.entries(harmless).filter(([, n]) => n > 0).map(([word, n]) => ({ icon: "failed" as const, states: "failed", n, word }));
+  const failed = apart.reduce((rest, c) => rest - c.n, t.failed);
   return (
     <ul class="legend">
-      {countsByWord(t).map((c) => {
+      {[...countsByWord({ ...t, failed }), ...apart].map((c) => {
         const text = <StateBadge state={c.icon}><b class="num">{number(c.n)}</b> {c.word}</StateBadge>;
-        return <li key={c.word}>{link ? <a href={link(c.states)}>{text}</a> : text}</li>;
+        return <li key={c.word} class={c.word in harmless ? "harmless" : undefined}>{link ? <a href={link(c.states)}>{text}</a> : text}</li>;
       })}
     </ul>
   );

@@ -95,3 +95,8 @@ test("the address keeps the middle and the zoom on any screen", () => {
   for (const none of ["", "1,2", "a,b,c", "1,2,3,4", "1e3,2,3"]) assert.equal(readCamera(none, screen), undefined);
   assert.equal(readCamera("0,0,0", screen)!.k, MIN_ZOOM);
 });
+
+test("a small picture opens larger on a wide screen", () => {
+  const all = { x: 0, y: 0, w: 900, h: 200 };
+  assert.deepEqual([1100, 1800, 3800].map((w) => initialCamera(all, [all], [], { w, h: 800 }).k), [1, 1.5, 1.6]);
+});

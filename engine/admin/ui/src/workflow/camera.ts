@@ -15,6 +15,9 @@ export interface Extent {
 
 export const MIN_ZOOM = 0.01;
 export const MAX_ZOOM = 3;
+/** On a wider screen, a small picture opens enlarged in proportion, up to MAX_INITIAL_ZOOM. */
+const ORDINARY_SCREEN_PX = 1200;
+const MAX_INITIAL_ZOOM = 1.6;
 
 const clampZoom = (k: number): number => Math.min(MAX_ZOOM, Math.max(MIN_ZOOM, k));
 
@@ -57,7 +60,7 @@ export function reveal(c: Camera, r: Rect, screen: Extent, margins: { x: number;
  * important cards as fit at a legible size, or the left end if there are none.
  */
 export function initialCamera(all: Rect, cards: readonly Rect[], importantCards: readonly Rect[], screen: Extent, legibleZoom = 0.5): Camera {
-  const whole = fit(all, screen, 24);
+  const whole = fit(all, screen, 24, Math.min(MAX_INITIAL_ZOOM, Math.max(1, screen.w / ORDINARY_SCREEN_PX)));
   if (whole.k >= legibleZoom) return whole;
   // A part is shown large enough for long names. A low picture, such as a chain, has room to be larger.
   const partZoom = Math.max(Math.min(0.9, 1.5 * legibleZoom), Math.min(0.85, (screen.h - 64) / Math.max(1, all.h)));

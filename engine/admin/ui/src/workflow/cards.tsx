@@ -145,7 +145,7 @@ function DistantFace({ card, w, status }: { card: Card; w: number; status: CardS
 function BoxTitle({ card, rect, status, detail }: { card: Card; rect: Rect; status: CardStatus; detail: Detail }): JSX.Element | null {
   if (detail === "far") return null;
   const state = status.own ?? status.state;
-  const name = card.size > 1 ? `${card.label} ×${short(card.size)}` : card.label;
+  const name = card.size > 1 && card.label !== `${card.size} batches` ? `${card.label} ×${short(card.size)}` : card.label;
   if (detail === "mid") {
     return (
       <>

@@ -1,7 +1,7 @@
 // Why the jobs of a run, a batch or a card have failed or are waiting, as the engine groups them.
 import type { JSX } from "preact";
 import { isOperator } from "../access.ts";
-import { firstLine } from "../components/failure.tsx";
+import { errorOfGroup } from "../components/failure.tsx";
 import { Fold } from "../components/fold.tsx";
 import { StateIcon } from "../components/state.tsx";
 import { Sentence } from "../components/time.tsx";
@@ -29,7 +29,7 @@ export function rescanMs(model: Model): number {
 
 /** Reads the causes of the failures in a part, if it has any. */
 export function useCauses(id: string, model: Model, part: Part, hasFailures: boolean): Causes {
-  const request = { workflowId: id, node: part.batch ?? 0, ...(part.card === undefined ? {} : { card: part.card }) };
+  const request = { workflowId: id, node: part.batch ?? 0, ...(part.card === undefined ? {} : { card: part.card, mergeBatches: true }) };
   const key = hasFailures ? `causes ${JSON.stringify(request)} ${model.workflow?.finishedAt}` : "";
   const read = useLoad(key, async (signal) => ({ part: JSON.stringify(request), causes: await call("BatchService/Failures", request, signal) }), rescanMs(model));
   return hasFailures && read.data?.part === JSON.stringify(request) ? read.data.causes : undefined;
@@ -87,7 +87,7 @@ export function CauseList({ of, part, few }: { of: Causes; part: Part; few: numb
 }
 
 function Cause({ of: g, part }: { of: FailureGroup; part: Part }): JSX.Element {
-  const error = firstLine(g.commonError || g.error) || "(no text)";
+  const error = errorOfGroup(g) || g.error || "(no text)";
   const isSingle = g.jobs?.n === "1" && !g.jobs.more;
   const link = isSingle ? { sel: g.example?.split("/")[1], fold: null } : jobsQuery(part, { state: "failed", kind: g.kind, like: g.error });
   return (

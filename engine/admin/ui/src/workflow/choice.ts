@@ -51,6 +51,22 @@ export function cardOf(g: Graph, c: Choice | undefined): Card | undefined {
   return candidates.length === 1 ? candidates[0] : undefined;
 }
 
+/** The value of the parameter "side" that shows the contents of the batch in "only". */
+const INSIDE = "inside";
+
+/** The batch whose own graph the address asks for, or 0. */
+export function shownItem(): number {
+  return param("side") === INSIDE ? parseChoice(param("only"))?.node ?? 0 : 0;
+}
+
+/** The change of the address that shows a batch's own graph, and chooses something in it. */
+export function itemQuery(batch: number, choice: Choice): Query {
+  return { view: null, only: batch, side: INSIDE, sel: writeChoice(choice), in: null, cam: null, fold: null };
+}
+
+/** The change of the address that leads from a part of the graph back to all of it. */
+export const wholeGraphQuery: Query = { only: null, side: null, in: null, cam: null };
+
 /** A set of numbers in the address: "5,12". */
 export function numbersIn(name: string): ReadonlySet<number> {
   return new Set(param(name).split(",").filter((s) => /^\d+$/.test(s)).map(Number));

@@ -5,12 +5,12 @@ import { me } from "../access.ts";
 import { useSettled } from "../components/field.tsx";
 import { StateIcon } from "../components/state.tsx";
 import { nodeLabel, number } from "../format.ts";
-import type { Job } from "../gen/api.ts";
+import type { Batch, Job } from "../gen/api.ts";
 import { useKeys } from "../keyboard.ts";
 import { useLoad } from "../load.ts";
 import { call } from "../rpc.ts";
 import { stateName, type StateName } from "../state.ts";
-import { cardOf, choiceOf, choose, chosen, writeChoice, type Choice } from "./choice.ts";
+import { cardOf, choiceOf, choose, chosen, itemQuery, shownItem, writeChoice, type Choice } from "./choice.ts";
 import type { Graph } from "./graph.ts";
 import { CARD_OPTIONS } from "../plan.ts";
 import type { Scene } from "./model.ts";
@@ -29,6 +29,8 @@ interface Match {
   name: string;
   note: string;
   state: StateName;
+  /** The node of a batch that shares its card with others. Such a match opens the batch's own graph. */
+  item?: number;
 }
 
 export function Finder({ id, scene }: { id: string; scene: Scene }): JSX.Element {
@@ -41,7 +43,7 @@ export function Finder({ id, scene }: { id: string; scene: Scene }): JSX.Element
   const { matches, pending, partial, gaveUp, error } = useMatches(id, scene, sought, active);
   const listed = matches.slice(0, MAX_LISTED_MATCHES);
   const pick = (match: Match): void => {
-    choose(match.choice, { only: writeChoice(match.choice), side: null, in: null, cam: null, hide: null }, {});
+    choose(match.choice, match.item ? itemQuery(match.item, match.choice) : { only: writeChoice(match.choice), side: null, in: null, cam: null, hide: null }, {});
     setText("");
     field.current?.blur();
   };
@@ -96,13 +98,15 @@ function Name({ text }: { text: string }): JSX.Element {
 function useMatches(id: string, scene: Scene, sought: string, active: boolean): { matches: Match[]; pending: boolean; partial: boolean; gaveUp: boolean; error: string | undefined } {
   const index = useLoad(active ? `names ${id}` : "", async (signal) => {
     const jobs: Job[] = [];
+    const batches: Batch[] = [];
     let pageToken = "";
     for (let read = 0; read < MAX_INDEXED_NODES && (read === 0 || pageToken); read += 500) {
       const page = await call("WorkflowService/Nodes", { workflowId: id, pageSize: 500, pageToken }, signal);
       jobs.push(...(page.jobs ?? []));
+      batches.push(...(page.batches ?? []));
       pageToken = page.nextPageToken ?? "";
     }
-    return { jobs, partial: pageToken !== "" };
+    return { jobs, batches, partial: pageToken !== "" };
   });
   const partial = index.data?.partial ?? false;
   const settled = useSettled(sought);
@@ -132,19 +136,21 @@ function useMatches(id: string, scene: Scene, sought: string, active: boolean): 
   const all = [
     ...scene.graph.cards.filter((c) => !c.hidden && has(c.label, c.kind)).map((c): Match => (
       { choice: choiceOf(c), name: c.label, note: c.size > 1 ? `×${number(c.size)}` : c.isBatch ? "batch" : "", state: scene.statuses[c.index]!.value.state })),
+    ...(index.data?.batches ?? []).filter((b) => has(b.name)).map(({ node = 0, name = "", state }): Match => (
+      { choice: { node }, name, note: "batch", state: stateName(state), item: node })),
     ...(index.data?.jobs ?? []).filter((job) => !isInternal(job) && has(nodeLabel(job), job.kind)).map((job) => ofJob(job, "")),
     ...(answered?.jobs ?? []).map((job) => ofJob(job, job.name === sought ? "" : job.argsStart ?? "")),
   ];
   const seen = new Set<string | null>();
   const matches = all.filter((m) => !seen.has(writeChoice(m.choice)) && seen.add(writeChoice(m.choice)));
-  const rank = (m: Match): number => (m.name.toLowerCase() === sought.toLowerCase() ? 0 : m.name.toLowerCase().endsWith(sought.toLowerCase()) ? 1 : 2);
+  const rank = (m: Match): number => (`/${m.name}`.toLowerCase().endsWith(`/${sought}`.toLowerCase()) ? 0 : m.name.toLowerCase().endsWith(sought.toLowerCase()) ? 1 : 2);
   return { matches: matches.sort((a, b) => rank(a) - rank(b)), pending: !answered?.done && !error, partial, gaveUp: answered?.gaveUp ?? false, error };
 }
 
 /** Adds the card to a selected node. The numbers of the nodes on different cards may alternate, and then only the engine knows it. */
 export function useCardOfChosen(id: string, g: Graph | undefined): void {
   const sel = chosen();
-  const node = g && sel?.card === undefined && !cardOf(g, sel) ? sel?.node : undefined;
+  const node = g && sel?.card === undefined && sel?.node !== shownItem() && !cardOf(g, sel) ? sel?.node : undefined;
   const found = useLoad(node ? `card of ${id} ${node}` : "", async (signal) => {
     const { job } = await call("JobService/Get", { id: `${id}/${node}` }, signal);
     const candidates = g!.cards.filter((c) => c.node === 0 && !c.isBox && c.first <= node! && node! <= c.last && (c.kind === "" || c.kind === job?.kind));

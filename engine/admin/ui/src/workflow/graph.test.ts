@@ -63,3 +63,14 @@ test("a lineage ties nodes by their numbers", () => {
   assert.deepEqual(g.cards.map((c) => c.label), ["a", "b", "batch 2"]);
   assert.deepEqual(g.edges, [{ from: 0, to: 1, on: 2, size: 1 }, { from: 2, to: 1, on: 0, size: 1 }]);
 });
+
+test("in a lineage, what waits for a batch follows the job inside it", () => {
+  const g = lineageGraph({
+    nodes: [
+      { node: 4, name: "load" }, { node: 3, name: "file", isBatch: true, distance: -1 }, { node: 2, name: "import", isBatch: true, distance: -2 },
+      { node: 1, name: "list", distance: -3 }, { node: 9, name: "merge", distance: 2 },
+    ],
+    edges: [{ parent: 1, child: 2, on: 1 }, { parent: 2, child: 3 }, { parent: 2, child: 9, on: 1 }, { parent: 3, child: 4 }],
+  });
+  assert.deepEqual(g.edges.map((e) => `${g.cards[e.from]!.label} ${g.cards[e.to]!.label}`), ["list import", "import file", "load merge", "file load"]);
+});

@@ -122,7 +122,17 @@ export function lineageGraph(answer: LineageResponse): Graph {
     const to = place.get(e.child ?? 0);
     if (from !== undefined && to !== undefined) edges.push({ from, to, on: e.on ?? MEMBER, size: 1 });
   }
-  return buildGraph(cards, edges, "", cards.length);
+  return buildGraph(cards, withContinuationsOfBatches(cards, edges), "", cards.length);
+}
+
+/** In a lineage, a batch comes before its member. What waits for the batch waits for the member too, so those edges start at the member. */
+function withContinuationsOfBatches(cards: readonly Card[], edges: readonly Edge[]): Edge[] {
+  const centre = cards.findIndex((c) => c.rank === 0);
+  const around = new Set([centre]);
+  for (const inner of around) {
+    for (const e of edges) if (e.on === MEMBER && e.to === inner) around.add(e.from);
+  }
+  return edges.map((e) => (around.has(e.from) && cards[e.to]!.rank > 0 ? { ...e, from: centre } : e));
 }
 
 function rectAround(cx: number, cy: number, w: number, h: number): Rect {
@@ -247,6 +257,11 @@ export function cardInDirection(g: Graph, from: number, key: Arrow): number | un
 
 function midY(g: Graph, n: number): number {
   return g.cards[n]!.y + g.cards[n]!.h / 2;
+}
+
+/** Whether a card has the corresponding jobs of several batches, its items. */
+export function isStage(g: Graph, card: Card): boolean {
+  return !card.isBatch && (g.cards[card.box]?.size ?? 1) > 1;
 }
 
 /** Whether card n lies in box b, at any depth. */

@@ -9,7 +9,7 @@ import { number } from "../format.ts";
 import { useKeys } from "../keyboard.ts";
 import { param, setQuery } from "../router.ts";
 import { CardView, Patterns } from "./cards.tsx";
-import { cardOf, choiceOf, choose, chosen, numbersIn, parseChoice, toggleNumber, type Choice } from "./choice.ts";
+import { cardOf, choiceOf, choose, chosen, numbersIn, parseChoice, shownItem, toggleNumber, wholeGraphQuery, type Choice } from "./choice.ts";
 import { Edges } from "./edges.tsx";
 import { useCriticalPath } from "./critical.tsx";
 import { saveSvg } from "./export.tsx";
@@ -21,7 +21,7 @@ import { bounds, reachableCards, cardInDirection, isInBox, type Arrow, type Card
 import { wholeGraph, type GraphPart } from "./level.ts";
 import { hasEnded, needsRepair } from "./status.ts";
 import { Minimap } from "./minimap.tsx";
-import { useLineage, type Model, type Scene } from "./model.ts";
+import { useItem, useLineage, type Model, type Scene } from "./model.ts";
 import { partsOf } from "./names.ts";
 import { MAX_MINI_CARDS, MiniCards, MosaicPanel, openExtent } from "./opened.tsx";
 import { Plane, rectsOverlap } from "./plane.ts";
@@ -32,8 +32,11 @@ import { rectsWithOpenCards, type Size } from "./spread.ts";
 export function GraphView({ id, model }: { id: string; model: Model }): JSX.Element {
   const only = parseChoice(param("only"));
   const node = only?.card === undefined ? only?.node ?? 0 : 0;
-  const lineage = useLineage(id, node, model.running);
-  const whole = node > 0 ? lineage.scene : model.scene;
+  const isItem = shownItem() > 0;
+  const lineage = useLineage(id, isItem ? 0 : node, model.running);
+  const item = useItem(id, shownItem(), model.running);
+  const { scene, read } = isItem ? item : lineage;
+  const whole = node > 0 ? scene : model.scene;
   const centre = whole && cardOf(whole.graph, only);
   const side = param("side");
   const part = useMemo(() => (centre ? { cards: sideOf(whole.graph, centre, side, node > 0), kept: centre.index } : wholeGraph), [whole, centre, side]);
@@ -47,7 +50,7 @@ export function GraphView({ id, model }: { id: string; model: Model }): JSX.Elem
           <span>This graph is so long that consecutive jobs share a card. To see a job with its own edges, find it by its name.</span>
         </div>
       ) : null}
-      {lineage.read.error ? <Failure error={lineage.read.error} retry={lineage.read.reload} /> : null}
+      {node > 0 && read.error ? <Failure error={read.error} retry={read.reload} /> : null}
       {!whole ? <p class="loading" role="status">Loading…</p>
         : whole.graph.cards.length === 0 ? <Notice>This workflow has no nodes.</Notice>
         : <Screen id={id} whole={whole} part={part} model={model} lineage={node > 0} />}
@@ -77,6 +80,15 @@ const sides = [["before", "What leads to it"], ["after", "What follows"], ["", "
 
 function Isolated({ label, more }: { label: string; more: boolean }): JSX.Element {
   const side = param("side");
+  if (shownItem() > 0) {
+    return (
+      <div class="wf-note">
+        <Icon name="info" />
+        <span class="grow">Only the batch <b>{label}</b>.</span>
+        <button type="button" class="small" onClick={showAll}>Show all</button>
+      </div>
+    );
+  }
   return (
     <div class="wf-note">
       <Icon name="info" />
@@ -90,7 +102,7 @@ function Isolated({ label, more }: { label: string; more: boolean }): JSX.Elemen
 }
 
 function showAll(): void {
-  setQuery({ only: null, side: null, in: null, cam: null });
+  setQuery(wholeGraphQuery);
 }
 
 interface Props {
@@ -98,6 +110,7 @@ interface Props {
   /** The graph before it is folded. */
   whole: Scene;
   model: Model;
+  /** The graph is a node's lineage or one item, so the engine does not know its cards by their numbers. */
   lineage: boolean;
 }
 
@@ -238,7 +251,7 @@ function Picture({ id, whole, shown, model, lineage, toFocus }: Props & { shown:
     } },
     { key: "Escape", label: "Close, or clear the selection", run: () => {
       if (!graphHasFocus() && !document.activeElement?.closest("#wf-inspector")) return false;
-      if (selected && sel?.node !== undefined && sel.card !== undefined) choose({ card: sel.card });
+      if (selected && sel?.node !== undefined && sel.card !== undefined) choose({ card: sel.card }, shownItem() > 0 ? wholeGraphQuery : {});
       else if (selected && open.has(selected.index)) toggleNumber("open", selected.first, false);
       else if (sel) choose(undefined);
       else if (numbersIn("open").size > 0 && !lineage) setQuery({ open: null }, { replace: true });

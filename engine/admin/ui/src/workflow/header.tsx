@@ -13,7 +13,7 @@ import { token } from "../filter.ts";
 import { useCopy, useSubject } from "../frame.tsx";
 import { Ago, ExecutionTime } from "../components/time.tsx";
 import { keyOfRun, number, perSecondText as paceText, plural, scheduledTime, shortId } from "../format.ts";
-import type { Batch, Counts, Workflow } from "../gen/api.ts";
+import type { Batch, Workflow } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { FailedWaiters, useWaiters, Waiters, waitersTitle } from "../otherruns.tsx";
 import { isTolerated } from "../outages.ts";
@@ -22,7 +22,7 @@ import { OutOfDate } from "../outofdate.tsx";
 import { call } from "../rpc.ts";
 import { href, withQuery } from "../router.ts";
 import { tally } from "../state.ts";
-import { countEnded } from "./status.ts";
+import { countEnded, harmlessFailuresOf } from "./status.ts";
 import { Repaired, WorkflowState } from "../workflowrow.tsx";
 import { areResolved, batchLabel, CAUSES_IN_HEADER, CauseList, jobsQuery, toleranceText, useCauses, WaitingList, type Causes } from "./causes.tsx";
 import type { Model } from "./model.ts";
@@ -77,14 +77,20 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
   );
 }
 
+/** The run's failed jobs that need no repair, as its cards count them. */
+function harmlessFailures({ scene }: Model): ReturnType<typeof harmlessFailuresOf> {
+  return harmlessFailuresOf(scene?.graph.cards.filter((c) => !c.isBatch).map((c) => scene.statuses[c.index]!.value) ?? []);
+}
+
 /** The progress of a run. Each count leads to its jobs. */
-export function JobCounts({ of }: { of: Counts | undefined }): JSX.Element {
+export function JobCounts({ model }: { model: Model }): JSX.Element {
+  const of = model.workflow?.jobs;
   const t = tally(of);
   return (
     <div class="row wf-counts">
       <span class="num"><b>{number(countEnded(t))}</b> <span class="muted">of {plural(t.total, "job")}</span></span>
       <StackedBar counts={of} />
-      <Legend counts={of} link={(s) => withQuery(jobsQuery({}, { state: s }))} />
+      <Legend counts={of} harmless={harmlessFailures(model)} link={(s) => withQuery(jobsQuery({}, { state: s }))} />
     </div>
   );
 }

@@ -61,7 +61,7 @@ function WorkflowPage({ id }: { id: string }): JSX.Element {
         <nav class="tabs wf-tabs" aria-label="Views">
           {offered.map(([value, label]) => <a key={value} href={withQuery({ view: value, page: null, ticks: null })} aria-current={value === view ? "page" : undefined}>{label}</a>)}
         </nav>
-        <JobCounts of={model.workflow?.jobs} />
+        <JobCounts model={model} />
       </div>
       {gone}
       {model.workflow && model.read.error ? <Failure error={model.read.error} retry={model.read.reload} /> : null}

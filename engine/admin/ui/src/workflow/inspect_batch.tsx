@@ -13,6 +13,7 @@ import { param, withQuery } from "../router.ts";
 import { stateName, tally } from "../state.ts";
 import { ProgressAndLog } from "../told.tsx";
 import { areResolved, batchLabel, jobsQuery, toleranceText, useCauses, WaitingList } from "./causes.tsx";
+import { itemQuery, shownItem } from "./choice.ts";
 import { FirstJobs } from "./jobs.tsx";
 import { ReasonList, RelativeList, Isolate, NodeLink, InspectorSection } from "./inspect_parts.tsx";
 import { countEnded, durationOfCard } from "./status.ts";
@@ -47,6 +48,7 @@ export function InspectBatch({ id, node, model }: { id: string; node: number; mo
       <div class="row">
         <ActionBar small label={`Actions on ${label}`} actions={actions} />
         <Isolate node={node} />
+        {model.scene && !status && shownItem() !== node ? <a class="button small" href={withQuery(itemQuery(node, { node }))}>Show its graph</a> : null}
       </div>
       <ReasonList reasons={reasons} />
       <InspectorSection title="Members" count={`${number(countEnded(t))} of ${number(t.total)}`}>

@@ -3,10 +3,11 @@ import type { ComponentChildren, JSX } from "preact";
 import { conditionText, DeadEdgeTag } from "../components/relatives.tsx";
 import { StateIcon } from "../components/state.tsx";
 import { Sentence } from "../components/time.tsx";
-import { kindLabel, number } from "../format.ts";
+import { isInItem, kindLabel, nodeLabel, number } from "../format.ts";
 import type { BatchName, Reason, Relative, State } from "../gen/api.ts";
 import { reasonsTitle } from "../reasons.ts";
 import { param, setQuery, withQuery } from "../router.ts";
+import { shownItem } from "./choice.ts";
 import { isInternal } from "./records.ts";
 
 export function InspectorSection({ title, children, count }: { title: string; children: ComponentChildren; count?: string }): JSX.Element {
@@ -34,7 +35,7 @@ export function RelativeList({ title, list: all = [], total: ofAll, parent }: { 
         {list.slice(0, 50).map((r) => (
           <li key={r.node}>
             <StateIcon state={r.state} />
-            <NodeLink node={r.node ?? 0}>{r.name || kindLabel(r.kind) || `batch ${r.node}`}</NodeLink>
+            <NodeLink node={r.node ?? 0}>{isInItem(r) ? nodeLabel(r) : r.name || kindLabel(r.kind) || `batch ${r.node}`}</NodeLink>
             {conditionText(r.on) ? <span class="tag">{conditionText(r.on)}</span> : null}
             {r.died ? <DeadEdgeTag parent={parent ?? r.state} /> : null}
           </li>
@@ -56,9 +57,9 @@ export function EnclosingBatches({ around }: { around: BatchName[] | undefined }
 
 /** Draws only this node with what is before and behind it. */
 export function Isolate({ node }: { node: number }): JSX.Element {
-  const on = param("only") === String(node);
+  const on = param("only") === String(node) && shownItem() === 0;
   return (
-    <button type="button" class="small" aria-pressed={on} title="Show only this node, with everything before and after it" onClick={() => setQuery({ only: on ? null : node, view: null, sel: node, cam: null })}>
+    <button type="button" class="small" aria-pressed={on} title="Show only this node, with everything before and after it" onClick={() => setQuery({ only: on ? null : node, side: null, view: null, sel: node, cam: null })}>
       {on ? "Show all" : "Isolate"}
     </button>
   );

@@ -2,14 +2,16 @@
 import type { JSX } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import { Icon } from "../components/icon.tsx";
-import { cardOf, choose, chosen } from "./choice.ts";
+import { cardOf, choose, chosen, shownItem, wholeGraphQuery, type Choice } from "./choice.ts";
 import { InspectBatch } from "./inspect_batch.tsx";
 import { InspectCard } from "./inspect_card.tsx";
 import { InspectJob } from "./inspect_job.tsx";
 import type { Model } from "./model.ts";
 
 export function Inspector({ id, model }: { id: string; model: Model }): JSX.Element | null {
-  const sel = chosen();
+  const item = shownItem();
+  // The whole graph lacks the cards of an item's own graph, so the item stands for those with several nodes.
+  const sel: Choice | undefined = item > 0 && chosen() && chosen()?.node === undefined ? { node: item } : chosen();
   const box = useRef<HTMLElement>(null);
   const key = sel ? `${sel.card ?? ""}.${sel.node ?? ""}` : "";
   useEffect(() => {
@@ -18,12 +20,12 @@ export function Inspector({ id, model }: { id: string; model: Model }): JSX.Elem
   if (!sel) return null;
   const card = model.scene ? cardOf(model.scene.graph, sel) : undefined;
   const batches = model.workflow?.batches ?? [];
-  const isBatch = sel.node !== undefined && ((card?.node === sel.node && card.isBatch) || batches.some((b) => b.node === sel.node));
+  const isBatch = sel.node !== undefined && (sel.node === item || card?.isBatch || batches.some((b) => b.node === sel.node));
   return (
     <aside class="wf-inspector" id="wf-inspector" aria-label="Selected node" tabIndex={-1} ref={box}>
       <button type="button" class="quiet small wf-close" aria-label="Close" title="Close (Esc)" onClick={() => choose(undefined)}><Icon name="close" /></button>
       {sel.node !== undefined && card && card.node === 0
-        ? <button type="button" class="link wf-back" onClick={() => choose({ card: card.first })}><Icon name="left" /><span class="clip">All of {card.label}</span></button> : null}
+        ? <button type="button" class="link wf-back" onClick={() => choose({ card: card.first }, item > 0 ? wholeGraphQuery : {})}><Icon name="left" /><span class="clip">All of {card.label}</span></button> : null}
       {sel.node !== undefined && !model.scene && !model.workflow ? <p class="loading" role="status">Loading…</p>
         : sel.node !== undefined
         ? isBatch ? <InspectBatch key={key} id={id} node={sel.node} model={model} /> : <InspectJob key={key} id={id} node={sel.node} model={model} card={card} />

@@ -12,9 +12,9 @@ import { Table, type Column } from "../components/table.tsx";
 import { Took } from "../components/time.tsx";
 import { Export } from "../export.tsx";
 import { statesOf, type Token } from "../filter.ts";
-import { kindLabel, nodeLabel, unescaped } from "../format.ts";
+import { kindLabel, nodeLabel, nodeLabels, unescaped } from "../format.ts";
 import type { Job, JobFilter, JobOrder } from "../gen/api.ts";
-import { ErrorOrWorker, hasRunTime, JobName, JobState, JobSummary, JobTime, shownArgs, triesText } from "../jobrow.tsx";
+import { ErrorOrWorker, hasRunTime, InBatch, JobName, JobState, JobSummary, JobTime, shownArgs, triesText } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
 import { startBulk } from "../operations.ts";
 import { isTolerated } from "../outages.ts";
@@ -35,12 +35,12 @@ const [CAUSES_SHOWN, JOBS_IN_INSPECTOR] = [10, 8];
 /** What a change of the filter resets. */
 const firstPage = { page: null, ticks: null };
 
-function filterOfPart(id: string, { batch, card }: Part): JobFilter {
-  return { workflowId: id, ...(batch ? { within: batch } : {}), ...(card === undefined ? {} : { card }) };
+export function filterOfPart(id: string, { batch, card }: Part): JobFilter {
+  return { workflowId: id, ...(batch ? { within: batch } : {}), ...(card === undefined ? {} : { card, mergeBatches: true }) };
 }
 
 /** A search also finds replaced jobs, since they may have sent the email in question. */
-async function readJobs(filter: JobFilter, order: JobOrder, page: { pageSize: number; pageToken?: string }, signal: AbortSignal): Promise<PageOf<Job>> {
+export async function readJobs(filter: JobFilter, order: JobOrder, page: { pageSize: number; pageToken?: string }, signal: AbortSignal): Promise<PageOf<Job>> {
   const answer = await call("JobService/List", { ...page, filter, order, hideReplaced: !filter.args }, signal);
   return { rows: answer.jobs ?? [], next: answer.nextPageToken ?? "", searchedBackTo: answer.searchedBackTo };
 }
@@ -128,7 +128,7 @@ export function JobsView({ id, model }: { id: string; model: Model }): JSX.Eleme
           <div class="panel">
             {jobs.length === 0 ? <p class="empty muted">{list.next ? "No job matches so far." : "No job matches."}</p> : (
               <Table<Job>
-                label="Jobs" columns={columnsOf(model, args ? new Map() : distinctArgs(jobs), waits)} rows={list.rows} id={(j) => j.id ?? ""}
+                label="Jobs" columns={columnsOf(args ? new Map() : distinctArgs(jobs), waits)} rows={list.rows} id={(j) => j.id ?? ""}
                 link={(j) => withQuery({ fold: null, sel: j.node })} now={(j) => j.node === chosen()?.node} choice={isOperator.value ? tickedOf<Job>(ticks, tickable) : undefined}
               />
             )}
@@ -141,13 +141,12 @@ export function JobsView({ id, model }: { id: string; model: Model }): JSX.Eleme
   );
 }
 
-function columnsOf(model: Model, args: ReadonlyMap<Job, string>, waits: (j: Job) => string): Column<Job>[] {
-  const paths = new Map((model.workflow?.batches ?? []).map((b) => [b.node, b.path]));
-  const name = (j: Job): JSX.Element => (j.name ? <><b>{j.name}</b>{j.name === j.kind ? null : <span class="muted"> {kindLabel(j.kind)}</span>}</> : <JobName job={j} />);
+function columnsOf(args: ReadonlyMap<Job, string>, waits: (j: Job) => string): Column<Job>[] {
+  const name = (j: Job): JSX.Element => (j.name ? <><b>{j.name}</b>{j.name === j.kind ? null : <span class="muted"> {kindLabel(j.kind)}</span>}<InBatch of={j} /></> : <JobName job={j} />);
   return [
     {
       head: "Job", class: "bare whole",
-      cell: (j) => <><span class="muted num wf-number">{j.node}</span> {name(j)}{paths.has(j.batch) ? <span class="muted"> in {paths.get(j.batch)}</span> : null}<JobSummary job={j} args={args.get(j)} /></>,
+      cell: (j) => <><span class="muted num wf-number">{j.node}</span> {name(j)}<JobSummary job={j} args={args.get(j)} /></>,
     },
     { head: "State", class: "bare", cell: (j) => <JobState job={j} inRow /> },
     { head: "Attempt", class: "num wf-apart", cell: triesText },
@@ -161,25 +160,32 @@ export function FirstJobs({ id, model, part }: { id: string; model: Model; part:
   const filter = { ...filterOfPart(id, part), states: [...chosenStates()].flatMap((s) => stateOf(s) ?? []) };
   const read = useLoad(`first jobs ${JSON.stringify(filter)} ${model.running}`, (signal) => readJobs(filter, "JOB_ORDER_FAILED_FIRST", { pageSize: JOBS_IN_INSPECTOR }, signal), rescanMs(model));
   const jobs = read.data?.rows ?? [];
-  const args = distinctArgs(jobs);
-  const state = param("state");
+  const [args, labels] = [distinctArgs(jobs), nodeLabels(jobs)];
   return (
     <>
       {read.error ? <Failure error={read.error} retry={read.reload} /> : read.data ? null : <p class="loading" role="status">Loading…</p>}
       {read.data && jobs.length === 0 && !read.data.next ? <p class="muted">No job matches.</p> : null}
       <ul class="wf-nodes">
-        {jobs.map((j) => (
+        {jobs.map((j, i) => (
           <li key={j.node}>
             <StateIcon state={j.state} />
-            <a class="clip" title={nodeLabel(j)} href={withQuery({ fold: null, sel: part.card === undefined ? j.node : `c${part.card}.${j.node}` })}>{j.name || unescaped(args.get(j) ?? "") || nodeLabel(j)}</a>
+            <a class="clip" title={nodeLabel(j)} href={withQuery({ fold: null, sel: part.card === undefined ? j.node : `c${part.card}.${j.node}` })}>{j.name || labels[i]!.includes("/") ? labels[i] : unescaped(args.get(j) ?? "") || labels[i]}</a>
             {j.producer ? <span class="tag">producer</span> : null}
           </li>
         ))}
       </ul>
-      <p class="row">
-        <a href={withQuery(jobsQuery(part, { state, order: null }))}>List all jobs</a>
-        <a href={withQuery(jobsQuery(part, { state, order: "slowest" }))}>Slowest first</a>
-      </p>
+      <ListLinks part={part} />
     </>
+  );
+}
+
+/** Links to the list of a part's jobs in the chosen states. */
+export function ListLinks({ part }: { part: Part }): JSX.Element {
+  const state = param("state");
+  return (
+    <p class="row">
+      <a href={withQuery(jobsQuery(part, { state, order: null }))}>List all jobs</a>
+      <a href={withQuery(jobsQuery(part, { state, order: "slowest" }))}>Slowest first</a>
+    </p>
   );
 }

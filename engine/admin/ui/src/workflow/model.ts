@@ -95,6 +95,18 @@ export function useModel(id: string): Model {
   return { workflow, scene, lists, state, running: state === "running", read: read.error ? read : (workflowRead as Loaded<unknown>) };
 }
 
+/** The picture of one batch with its contents; batch 0 asks for none. */
+export function useItem(id: string, batch: number, running: boolean): { scene: Scene | undefined; read: Loaded<unknown> } {
+  const read = useLoad(batch > 0 ? `item ${id} ${batch}` : "", (s) => call("WorkflowService/Graph", { workflowId: id, ...CARD_OPTIONS, batch }, s), running ? 3000 : undefined);
+  const answer = read.stale || batch === 0 ? undefined : read.data;
+  const scene = useMemo((): Scene | undefined => {
+    if (!answer) return undefined;
+    const graph = graphOf(answer);
+    return { graph, statuses: withTolerance(graph, graph.cards.map((c, i) => signal(timedStatusOf(c, answer.cards?.[i])))) };
+  }, [answer]);
+  return { scene, read: read as Loaded<unknown> };
+}
+
 /** The picture of one node's ancestors and descendants; node 0 asks for none. */
 export function useLineage(id: string, node: number, running: boolean): { scene: Scene | undefined; more: boolean; read: Loaded<unknown> } {
   const read = useLoad(node > 0 ? `lineage ${id} ${node}` : "", (s) => call("WorkflowService/Lineage", { workflowId: id, node, limit: 300 }, s), running ? 3000 : undefined);

@@ -1,13 +1,22 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { tally, type StateName } from "../state.ts";
-import { changeOf, needsRetries, rowsOfRuns, stateOfCell, summaryOfRun, type Cell } from "./runs.ts";
+import { changeOf, durationOfCell, needsRetries, rowsOfRuns, stateOfCell, summaryOfRun, type Cell } from "./runs.ts";
 
 const cell = (name: string): Cell => ({ name, status: { state: "succeeded", counts: tally(undefined), own: undefined }, from: 0, to: 1, sel: null });
 
 test("cards of several runs are matched by name, and by numbers only where those stay", () => {
   const rows = rowsOfRuns([["step 1", "step 2", "load 01", "old"], ["step 1", "step 2", "load 02"], ["step 1", "step 2", "load 03", "new 4"]].map((run) => run.map(cell)));
   assert.deepEqual(rows.map((row) => [row.name, row.cells.map((c) => (c ? "x" : "-")).join("")]), [["step 1", "xxx"], ["step 2", "xxx"], ["load", "xxx"], ["new 4", "--x"], ["old", "x--"]]);
+});
+
+test("cards that share a row take no longer than the time that has passed", () => {
+  const took = (...periods: [number, number][]): number | undefined => {
+    const cells = periods.map(([from, to]) => ({ ...cell("load"), from, to, runTime: to - from }));
+    return durationOfCell(rowsOfRuns([cells])[0]!.cells[0]);
+  };
+  assert.equal(took([0, 3000], [100, 3300], [0, 2000]), 3300);
+  assert.equal(took([0, 1000], [5000, 6000]), 2000);
 });
 
 test("a failure shows while other jobs wait, unless its batch decides", () => {

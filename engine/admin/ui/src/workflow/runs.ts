@@ -121,12 +121,14 @@ function mergeCells(cells: readonly Cell[]): Cell | undefined {
   if (cells.length <= 1) return cells[0];
   const starts = cells.flatMap((cell) => cell.from ?? []);
   const ends = cells.flatMap((cell) => cell.to ?? []);
+  const [from, to] = [starts.length > 0 ? Math.min(...starts) : undefined, ends.length > 0 ? Math.max(...ends) : undefined];
+  // Cards may have run at the same time, so the sum of their run times can exceed the elapsed time.
+  const elapsed = from === undefined || to === undefined ? Infinity : Math.max(0, to - from);
   return {
     ...(cells.find((cell) => cell.status.state === "failed") ?? cells[0]!),
     status: { ...combinedStatusOf(cells.map((cell) => cell.status)), tolerated: cells.every(({ status }) => status.tolerated || !needsRepair(status) && status.counts.failed === 0) },
-    from: starts.length > 0 ? Math.min(...starts) : undefined,
-    to: ends.length > 0 ? Math.max(...ends) : undefined,
-    runTime: cells.some((cell) => cell.runTime !== undefined) ? cells.reduce((sum, cell) => sum + (cell.runTime ?? 0), 0) : undefined,
+    from, to,
+    runTime: cells.some((cell) => cell.runTime !== undefined) ? Math.min(elapsed, cells.reduce((sum, cell) => sum + (cell.runTime ?? 0), 0)) : undefined,
     retries: cells.reduce((sum, cell) => sum + (cell.retries ?? 0), 0),
   };
 }

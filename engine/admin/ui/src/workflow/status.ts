@@ -51,6 +51,12 @@ function failuresOf({ counts, own, tolerated, toleratedJobs, resolvedJobs = 0 }:
   return { open, tolerated: unresolved - open, resolved: resolvedJobs };
 }
 
+/** How many failed jobs of some cards need no repair. */
+export function harmlessFailuresOf(statuses: readonly CardStatus[]): Record<"tolerated" | "resolved", number> {
+  const sumOf = (kind: "tolerated" | "resolved"): number => statuses.reduce((sum, s) => sum + failuresOf(s)[kind], 0);
+  return { tolerated: sumOf("tolerated"), resolved: sumOf("resolved") };
+}
+
 /** Whether a card has a failure that is neither tolerated nor resolved. */
 export function needsRepair(status: CardStatus): boolean {
   return status.counts.failed > 0 ? failuresOf(status).open > 0 : status.state === "failed" && !status.tolerated;
@@ -79,9 +85,9 @@ export function foldStatusOf(cards: readonly CardStatus[], boxes: readonly CardS
   const ends = all.flatMap((s) => s.finishedAt ?? []);
   const [from, to] = [Math.min(...starts), Math.max(...ends)];
   const idleMs = idlePeriods.reduce((sum, p) => sum + Math.max(0, Math.min(ended(state) ? to : Infinity, millis(p.to)!) - Math.max(from, millis(p.from)!)), 0);
-  const sumOf = (kind: "tolerated" | "resolved"): number => cards.reduce((sum, s) => sum + failuresOf(s)[kind], 0);
+  const { tolerated, resolved } = harmlessFailuresOf(cards);
   return {
-    counts, own: undefined, isOutOfDate: all.some((s) => s.isOutOfDate), toleratedJobs: sumOf("tolerated"), resolvedJobs: sumOf("resolved"),
+    counts, own: undefined, isOutOfDate: all.some((s) => s.isOutOfDate), toleratedJobs: tolerated, resolvedJobs: resolved,
     startedAt: starts.length > 0 ? from : undefined, finishedAt: ends.length > 0 ? to : undefined, idleMs,
     ...batch, state,
   };
