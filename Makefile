@@ -152,9 +152,9 @@ ui: ## build the admin page into engine/admin/dist (needs Node 20 and npm)
 	cd engine/admin/ui && npm ci && npm run build && npm test
 	tools/licenses.sh page >tools/page-licenses.txt
 
-screenshots: ## make the pictures of the README and the manual from examples/campaign (needs Chromium)
+screenshots: ## make the pictures of the README and the manual from the examples (needs Chromium)
 	HEDDLE_TOOLS=required HEDDLE_SCREENSHOTS=$(CURDIR)/tmp/screenshots $(GO) test -C test $(TEST_FLAGS) -count=1 -run '^TestPicturesOf' ./admin
-	for name in workflow timeline preview jobs overview; do cp tmp/screenshots/manual-$$name.png docs/$$name.png || exit; done
+	for name in stages workflow timeline preview jobs overview; do cp tmp/screenshots/manual-$$name.png docs/$$name.png || exit; done
 
 verify: node-modules ## check the API against the releases, that generated code and the admin page are fresh, and that go.mod is tidy
 	tools/if-changed.sh generated '$(GENERATED)' $(SUBMAKE) verify-generated

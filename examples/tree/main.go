@@ -1,48 +1,87 @@
-// Command tree shows nested batches, a failure branch and a manual retry. When the failed job is retried and
-// succeeds, the jobs that were skipped because of its failure run too.
+// Command tree shows nested batches, a failure branch and a manual retry, in an ETL with one batch for each of 40 files.
+// Some files fail at first. When they are retried and succeed, the jobs that were skipped because of them run too.
 //
-//	release ┬ build ┬ linux      ─ succeeded ─▶ publish
-//	        │       └ darwin
-//	        └ test ─ failed ─▶ rollback
+//	import ┬ store-01.csv: download ▶ transform ▶ load ┬ succeeded ─▶ publish
+//	       ├ …                                         │
+//	       └ store-40.csv: download ▶ transform ▶ load ┴ failed ────▶ alert
+//
+// With -stay 10m, the example leaves the failed run for you to inspect and retry in the admin page.
 package main
 
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"os"
 	"os/signal"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"github.com/heddle-io/heddle/examples/internal/local"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-var step = heddle.NewKind[string, heddle.None]("tree.step", heddle.JobOptions{Retry: &heddle.Retry{Attempts: 1}})
+const stores = 40
+
+var (
+	noRetries = heddle.JobOptions{Retry: &heddle.Retry{Attempts: 1}}
+
+	// The argument of these three kinds is the number of a store.
+	download  = heddle.NewKind[int, heddle.None]("download", noRetries)
+	transform = heddle.NewKind[int, heddle.None]("transform", noRetries)
+	load      = heddle.NewKind[int, heddle.None]("load", noRetries)
+
+	notify = heddle.NewKind[string, heddle.None]("notify")
+)
 
 func main() {
+	stay := flag.Duration("stay", 0, "keep the failed run in the admin page for this long, instead of retrying it")
+	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := run(ctx); err != nil {
+	if err := run(ctx, *stay); err != nil {
 		fmt.Fprintln(os.Stderr, "tree:", err)
 		os.Exit(1)
 	}
 }
 
+func fileOf(store int) string { return fmt.Sprintf("store-%02d.csv", store) }
+
 func graph() *heddle.Workflow {
-	wf := heddle.NewWorkflow("release")
-	release := wf.Batch("release")
-	build := release.Batch("build")
-	build.Add(step.Job("linux", heddle.JobOptions{Name: "linux"}))
-	build.Add(step.Job("darwin", heddle.JobOptions{Name: "darwin"}))
-	release.Add(step.Job("test", heddle.JobOptions{Name: "test"})).After(build)
-	wf.Add(step.Job("publish", heddle.JobOptions{Name: "publish"})).After(release)
-	wf.Add(step.Job("rollback", heddle.JobOptions{Name: "rollback"})).After(release.On(heddle.Failed))
+	wf := heddle.NewWorkflow("sales-etl")
+	files := wf.Batch("import")
+	for store := 1; store <= stores; store++ {
+		file := files.Batch(fileOf(store))
+		downloaded := file.Add(download.Job(store))
+		transformed := file.Add(transform.Job(store)).After(downloaded)
+		file.Add(load.Job(store, heddle.JobOptions{Name: "load"})).After(transformed)
+	}
+	wf.Add(notify.Job("the sales report is ready", heddle.JobOptions{Name: "publish"})).After(files)
+	wf.Add(notify.Job("the import failed", heddle.JobOptions{Name: "alert"})).After(files.On(heddle.Failed))
 	return wf
 }
 
-func run(ctx context.Context) (err error) {
+// register adds handlers that only simulate work. Some of them fail until isFixed is set.
+func register(w *heddle.Worker, isFixed *atomic.Bool) {
+	download.Do(w, func(context.Context, int) error { return nil })
+	transform.Do(w, func(_ context.Context, store int) error {
+		if store%9 == 0 && !isFixed.Load() {
+			return fmt.Errorf(`parse %s: column "vat" is missing`, fileOf(store))
+		}
+		return nil
+	})
+	load.Do(w, func(_ context.Context, store int) error {
+		if store%16 == 0 && !isFixed.Load() {
+			return errors.New("the warehouse has too many connections")
+		}
+		return nil
+	})
+	notify.Do(w, func(context.Context, string) error { return nil })
+}
+
+func run(ctx context.Context, stay time.Duration) (err error) {
 	l, err := local.Start(ctx, "127.0.0.1:0", 0)
 	if err != nil {
 		return err
@@ -55,54 +94,53 @@ func run(ctx context.Context) (err error) {
 	}
 	defer c.Close()
 
-	var mended atomic.Bool
-	w := heddle.NewWorker(c, heddle.WorkerConfig{Slots: 4})
-	step.Do(w, func(_ context.Context, name string) error {
-		if name == "test" && !mended.Load() {
-			return errors.New("the test server is down")
+	var isFixed atomic.Bool
+	w := heddle.NewWorker(c, heddle.WorkerConfig{Slots: 8})
+	register(w, &isFixed)
+	return l.Run(ctx, w.Run, func(ctx context.Context) error {
+		r, err := c.Submit(ctx, graph())
+		if err != nil {
+			return err
+		}
+		if err := show(ctx, r, "first"); err != nil {
+			return err
+		}
+		isFixed.Store(true)
+		if stay == 0 {
+			return retry(ctx, r)
+		}
+		fmt.Printf("%s/workflows/%s stays for %s; Ctrl+C ends it\n", l.URL, r.ID(), stay)
+		select {
+		case <-time.After(stay):
+		case <-ctx.Done():
 		}
 		return nil
 	})
-	return l.Run(ctx, w.Run, func(ctx context.Context) error { return follow(ctx, c, &mended) })
 }
 
-// follow submits the workflow, and retries its failed jobs.
-func follow(ctx context.Context, c *heddle.Client, mended *atomic.Bool) error {
-	r, err := c.Submit(ctx, graph())
-	if err != nil {
+// retry runs the failed jobs of the import again.
+func retry(ctx context.Context, r *heddle.Run) error {
+	// The client logs the engine's warnings about every retry. A real program would have to check them.
+	fmt.Println("retrying the import; expect warnings, because the alert has already run and a retry does not reverse it")
+	if _, err := r.Retry(ctx, heddle.RetryOptions{Path: "import"}); err != nil {
 		return err
 	}
+	return show(ctx, r, "after the retry")
+}
+
+// show waits for the run, and prints its outcome and those of a few nodes.
+func show(ctx context.Context, r *heddle.Run, when string) error {
 	outcome, err := r.Wait(ctx)
 	if err != nil {
 		return err
 	}
-	fmt.Println("first:", outcome)
-	if err := show(ctx, r); err != nil {
-		return err
-	}
-
-	mended.Store(true)
-	// The client logs the engine's warnings about every retry. A real release would have to check them.
-	fmt.Println("retrying release/test; expect warnings, because the rollback has already run and a retry does not reverse it")
-	if _, err := r.Retry(ctx, heddle.RetryOptions{Path: "release/test"}); err != nil {
-		return err
-	}
-	outcome, err = r.Wait(ctx)
-	if err != nil {
-		return err
-	}
-	fmt.Println("after the retry:", outcome)
-	return show(ctx, r)
-}
-
-// show prints the outcomes of the relevant jobs.
-func show(ctx context.Context, r *heddle.Run) error {
-	for _, path := range []string{"release/build/linux", "release/test", "publish", "rollback"} {
+	fmt.Printf("%s: %s\n", when, outcome)
+	for _, path := range []string{"import/store-01.csv", "import/store-09.csv", "import/store-09.csv/load", "publish", "alert"} {
 		outcome, err := r.Wait(ctx, path)
 		if err != nil {
 			return err
 		}
-		fmt.Printf("  %-20s %s\n", path, outcome)
+		fmt.Printf("  %-25s %s\n", path, outcome)
 	}
 	return nil
 }

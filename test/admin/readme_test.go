@@ -15,11 +15,11 @@ import (
 // maxPictureBytes bounds a picture of the manual, since each version of it stays in the repository.
 const maxPictureBytes = 200_000
 
-// runCampaignExample runs examples/campaign until it has finished, and returns the URL of its engine and the path of its run.
+// runExample runs an example until its workflow has finished, and returns the URL of its engine and the path of its run.
 // The admin page stays until the end of the test.
-func runCampaignExample(t *testing.T, flags ...string) (url, path string) {
+func runExample(t *testing.T, name string, flags ...string) (url, path string) {
 	t.Helper()
-	cmd := exec.Command(harness.Program(t, "examples/campaign"), append(flags, "-stay", "10m")...)
+	cmd := exec.Command(harness.Program(t, "examples/"+name), append(flags, "-stay", "10m")...)
 	cmd.Stderr = t.Output()
 	out, err := cmd.StdoutPipe()
 	if err == nil {
@@ -59,10 +59,11 @@ func (p *page) manualPicture(name string) {
 // The campaign of the README looks like the success that it is, and the page shows what the captions say.
 func TestPicturesOfTheCampaign(t *testing.T) {
 	t.Parallel()
-	url, run := runCampaignExample(t)
+	url, run := runExample(t, "campaign")
 	p := open(t, url, run, look{width: 1440, height: 720, scale: 1})
 	p.sees("campaign", "succeeded", "offers", "reminders", "10 tolerated failures", "Live")
 	p.misses("The workflow failed")
+	p.until(`document.querySelector(".wf-counts .harmless")?.innerText.trim() === "10 tolerated" && !document.querySelector(".wf-counts").innerText.includes("failed")`)
 	p.manualPicture("workflow")
 
 	p.visit(run + "?view=timeline")
@@ -81,7 +82,7 @@ func TestPicturesOfTheCampaign(t *testing.T) {
 
 func TestPicturesOfAFailedCampaign(t *testing.T) {
 	t.Parallel()
-	url, run := runCampaignExample(t, "-refuse", "0.06", "-tolerance", "2")
+	url, run := runExample(t, "campaign", "-refuse", "0.06", "-tolerance", "2")
 	p := open(t, url, run+"?view=table", look{width: 1440, height: 800, scale: 1})
 	p.sees("The workflow failed", "offers: ", " failed, 20 allowed", "Customer: ", "Live")
 	p.manualPicture("jobs")
@@ -89,4 +90,15 @@ func TestPicturesOfAFailedCampaign(t *testing.T) {
 	p.visit("/")
 	p.sees("Failed run", "no such mailbox", "Live")
 	p.manualPicture("overview")
+}
+
+func TestPicturesOfTheETL(t *testing.T) {
+	t.Parallel()
+	url, run := runExample(t, "tree")
+	p := open(t, url, run, look{width: 1560, height: 620, scale: 1})
+	p.sees("sales-etl", "The workflow failed", "too many connections", "Live")
+	p.showsCards("download", "transform", "load", "publish", "alert")
+	p.visit(run + "?sel=c4") // the stage "transform"
+	p.sees("import/store-36.csv", "too many connections", "Live")
+	p.manualPicture("stages")
 }

@@ -18,7 +18,7 @@ func TestOutput(t *testing.T) {
 	for example, wants := range map[string][]string{
 		"hello":    {"hello, world\n", "hello, later (on time: true)", "succeeded in attempt 3"},
 		"fanin":    {"3 texts have 16 words"},
-		"tree":     {"first: failed", "release/test         failed", "publish              skipped", "rollback             succeeded", "after the retry: succeeded", "publish              succeeded"},
+		"tree":     {"first: failed", "store-01.csv       succeeded", "store-09.csv       failed", "store-09.csv/load  skipped", "publish                   skipped", "alert                     succeeded", "after the retry: succeeded", "publish                   succeeded"},
 		"txinsert": {"order A-1: succeeded", "refused; submissions left behind: 0"},
 		"nightly": {" 02:30 CE", "to grace@example.com: what happened from ", " started", " skipped an earlier run was still going", "two campaigns at once: false",
 			"backfilling 2 nights", "rerunning 4 jobs", "to grace@example.com: what really happened from "},
