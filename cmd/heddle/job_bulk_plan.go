@@ -109,18 +109,29 @@ func (c *change) sayNotes(count *heddlev1.OperationServiceCountResponse, isPrevi
 		c.p.say(c.hints(count, isPreview)...)
 	}
 	if isPreview {
-		c.saySummary(count.GetSummary())
+		c.saySummary(count.GetSummary(), count.GetJobs())
 	}
 }
 
-// saySummary prints the same lines as the admin page's dialog. summary may be nil.
-func (c *change) saySummary(summary *heddlev1.PlanSummary) {
+// saySummary prints the same lines as the admin page's dialog. summary may be nil. If its number differs from that
+// of the changed jobs, which the next line has, it says why.
+func (c *change) saySummary(summary *heddlev1.PlanSummary, changedJobs int64) {
+	if summary == nil {
+		return
+	}
+	runs := summary.GetRuns()
+	switch {
+	case summary.GetJobs() > changedJobs:
+		runs += ", including dependent work"
+	case summary.GetJobs() < changedJobs && !summary.GetAtLeast():
+		runs += ", not counting jobs that are only reset"
+	}
 	say := func(label, text string) {
 		if text != "" {
 			c.p.sayf("%-9s %s", label, text)
 		}
 	}
-	say("will run:", summary.GetRuns())
+	say("will run:", runs)
 	say("omitted:", summary.GetOmits())
 	for _, risk := range summary.GetRisks() {
 		say("risk:", risk)

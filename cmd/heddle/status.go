@@ -114,6 +114,14 @@ func onlyEngineText(ctx context.Context, e *dial.Engine, health *heddlev1.Health
 	return redundancy.OnlyEngine
 }
 
+// causeOfProblem prefers a real error of the problem's jobs to the engine's general description.
+func causeOfProblem(problem *heddlev1.Problem) string {
+	if failures := problem.GetFailures(); failures.GetCommonError() != "" || failures.GetExampleError() != "" {
+		return errorOfGroup(failures)
+	}
+	return flow.ShownError(problem.GetCause())
+}
+
 // showProblems prints the failed runs, the ongoing problems, and then the failures that have stopped.
 func (p *program) showProblems(o *heddlev1.Overview) error {
 	ongoing := output.Grid{Columns: []output.Column{{Title: "what is wrong", Cut: true}, {Title: "count"}, {Title: "since"}, {Title: "cause", Cut: true}}}
@@ -126,10 +134,7 @@ func (p *program) showProblems(o *heddlev1.Overview) error {
 			continue
 		}
 		count := ""
-		cause := flow.ShownError(cmp.Or(problem.GetFailures().GetCommonError(), problem.GetCause()))
-		if problem.GetFailures().GetExampleError() != "" {
-			cause = errorOfGroup(problem.GetFailures())
-		}
+		cause := causeOfProblem(problem)
 		if n := problem.GetCount(); n != nil {
 			count = atLeast(n.GetN(), n.GetMore())
 		}

@@ -18,6 +18,8 @@ type Extent struct {
 	AreFlows bool
 	// AtLeast is true if more jobs may run.
 	AtLeast bool
+	// OmitsDependents is true if Jobs has only the selected jobs, although work that depends on them may run too.
+	OmitsDependents bool
 	// Runs are the runs that contain the jobs. They are named only if the user has not chosen them.
 	Runs Names
 }
@@ -35,6 +37,9 @@ func (e Extent) String() string {
 	}
 	if len(e.Runs) > 0 {
 		text += " in " + e.Runs.firstFew()
+	}
+	if e.OmitsDependents {
+		text += ", plus any dependent work"
 	}
 	return text
 }
@@ -84,7 +89,7 @@ func (p *Plan) Summary(extent Extent) *heddlev1.PlanSummary {
 	p.addRisksOfRepeats(&risks)
 	p.Retry.addRisks(&risks)
 	p.addOtherRisks(&risks)
-	return &heddlev1.PlanSummary{Runs: extent.String(), Omits: strings.Join(omits, ", "), Risks: risks, Jobs: extent.Jobs, AtLeast: extent.AtLeast}
+	return &heddlev1.PlanSummary{Runs: extent.String(), Omits: strings.Join(omits, ", "), Risks: risks, Jobs: extent.Jobs, AtLeast: extent.AtLeast || extent.OmitsDependents}
 }
 
 func (p *Plan) jobsPassedOver() (jobs int64) {
@@ -99,6 +104,7 @@ func (p *Plan) addRisksOfRepeats(risks *phrases) {
 	risks.addCount(p.RepeatedJobs, "succeeded job", "repeats %s")
 	risks.addCount(p.RepeatedCalls, "succeeded call", "repeats %s: "+p.repeatedCalls.firstFew())
 	risks.addIf(p.HasUncountedRepeats, "repeats more calls than could be counted")
+	risks.addIf(p.AddsJobsAgain || p.ReplacesAdditions, "creates the added jobs again, so their effects can happen twice")
 	risks.addCount(p.RepeatedSteps, "stored step", "repeats %s")
 	risks.addCount(p.ReceivedAgain, "message", "delivers %s again")
 	risks.addCount(p.ForgottenUndos, "flow", "discards the undo functions of %s")
@@ -108,10 +114,13 @@ func (f *RetryFindings) addRisks(risks *phrases) {
 	risks.addCount(f.InDoubt, "email", "resends %s that "+errcode.MayHaveBeenDelivered)
 	risks.addNames(f.Reactions, "does not revert %s, which started after the failure")
 	risks.addNames(merged(f.HalfDoneSkipped, f.HalfDoneWaiting), "can leave the compensation %s half done")
-	risks.addNames(merged(f.Continuing, f.PartlyContinuing), "does not stop %s")
+	risks.addNames(merged(f.Continuing, f.PartlyContinuing), "the failure handling in %s continues despite the retry")
+	risks.addNames(f.Obsolete, "skips %s, whose start condition no longer holds")
+	risks.addNames(f.HeldBranches, "skips %s if the retry succeeds")
 	risks.addNames(f.ObsoleteButSelected, "runs %s without its start condition")
 	risks.addNames(f.UnorderedAdders, "jobs added by %s may start too early")
 	risks.addCount(f.CancelsTakenBack, "cancelled job", "resumes %s")
+	risks.addCount(f.ResumedMembers, "member", "resumes %s that the batch had stopped")
 	risks.addIf(f.HasUndoingFlow, "a stopping flow still undoes its work")
 	risks.addIf(f.OvertakenRuns > 0, "can overwrite a newer result of the schedule")
 	risks.addNames(f.OutOfDate, "leaves %s out of date")
@@ -124,7 +133,8 @@ func (f *RetryFindings) addRisks(risks *phrases) {
 func (p *Plan) addOtherRisks(risks *phrases) {
 	risks.addCount(p.Resolved, "job", "runs %s that somebody has resolved")
 	risks.addCount(p.CancelledRows, "cancelled row", "runs %s")
-	risks.addCount(p.UndoneFlows, "compensated flow", "%s would finish as before")
+	risks.addCount(p.UndoneFlows, "flow", "cannot repair %s whose work is already undone")
+	risks.addCount(p.UndoingFlows, "flow", "only continues to undo the work of %s")
 	risks.addIf(p.IsIncomplete() || p.Retry.MoreOutOfDate || p.Retry.Continuations.More, "too large to check in full, so warnings may be missing")
 }
 

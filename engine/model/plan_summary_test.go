@@ -9,8 +9,8 @@ import (
 
 // onlyInDetails has the findings that have a note, but are neither an omission nor a risk of a retry or rerun.
 var onlyInDetails = strings.Fields(`
-	SkippedAfterSuccess KeepsKeys ReplacesAdditions RestartsFlowBatches UndoingFlows HasStoredRows FromCalls ResumedMembers
-	SpentBranches StoppingJobs Obsolete HeldBranches FinishingFirst PartlyFinishingFirst AlreadyOutOfDate`)
+	SkippedAfterSuccess KeepsKeys RestartsFlowBatches HasStoredRows FromCalls
+	SpentBranches StoppingJobs FinishingFirst PartlyFinishingFirst AlreadyOutOfDate`)
 
 // ofOtherCommands has the findings of commands without a summary.
 var ofOtherCommands = strings.Fields(`
@@ -38,13 +38,22 @@ func TestEveryWarningIsInTheSummary(t *testing.T) {
 			}
 			summary := plan.Summary(Extent{})
 			isInSummary := summary.GetOmits() != "" || len(summary.GetRisks()) > 0
-			if want := len(plan.Notes()) > 0 && !slices.Contains(onlyInDetails, name); isInSummary != want {
+			hasNote := len(plan.Notes()) > 0 || name == "AddsJobsAgain" // which only changes the note of KeepsKeys
+			if want := hasNote && !slices.Contains(onlyInDetails, name); isInSummary != want {
 				t.Errorf("%s has the notes %q, and the summary %v", name, plan.Notes(), summary)
 			}
 			field.SetZero()
 		}
 	}
 	check(reflect.ValueOf(&plan).Elem())
+}
+
+// A bulk retry asks "Retry 2 jobs?", so its summary must not say "at least 2 jobs".
+func TestTheSummaryOfASelectionHasItsExactNumber(t *testing.T) {
+	summary := new(Plan).Summary(Extent{Jobs: 2, OmitsDependents: true})
+	if summary.GetRuns() != "2 jobs, plus any dependent work" || !summary.GetAtLeast() {
+		t.Errorf("got %v", summary)
+	}
 }
 
 // Released SDKs recognize this note by its beginning, and add their own advice.

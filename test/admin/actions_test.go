@@ -104,10 +104,10 @@ func TestJobActions(t *testing.T) {
 	p := open(t, s.url, fmt.Sprintf("/jobs/%s/%d", failed.ID(), node), wide)
 	p.sees("mail.send", "550 mailbox unavailable")
 	p.click("Count as succeeded")
-	p.sees("Count mail.send as succeeded?")
+	p.sees(fmt.Sprintf("Count mails/mail.send %d as succeeded?", node))
 	p.types("by hand, <b>on the telephone</b>")
-	p.agree("Count mail.send as succeeded?")
-	p.sees("Dismissed mail.send")
+	p.agree(fmt.Sprintf("Count mails/mail.send %d as succeeded?", node))
+	p.sees("Dismissed mails/mail.send")
 	s.ended(failed, heddle.Succeeded)
 	if n := s.count(`select count(*) from heddle.audit where workflow_id = $1 and note = 'by hand, <b>on the telephone</b>'`, failed.ID()); n != 1 {
 		t.Errorf("the note is %d times in the audit, want once", n)

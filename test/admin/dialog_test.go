@@ -62,7 +62,7 @@ func TestTheRetryDialogIsShortAndKeepsItsButtonsInView(t *testing.T) {
 
 	p.act("Retry failed")
 	p.agree("Retry the failures of spring?")
-	p.sees("The retried jobs of spring will run again")
+	p.sees("spring is being retried")
 	s.ended(run, heddle.Succeeded)
 	s.repeated("broken 1", "broken 2")
 }

@@ -47,7 +47,7 @@ func TestFailedItemsAreNamed(t *testing.T) {
 	for _, view := range []struct{ name, address, want string }{
 		{"header", run, `e.g. parse part-`},
 		{"jobs", run + "?view=table", "card.charge in import/part-5.csv"},
-		{"events", run + "?view=events", "import/part-5.csv/card.charge failed"},
+		{"events", run + "?view=events", "import/part-5.csv/card.charge "},
 		{"all-jobs", "/jobs?state=failed", "card.charge in import/part-5.csv"},
 	} {
 		p.visit(view.address)
@@ -61,8 +61,14 @@ func TestFailedItemsAreNamed(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.sees("stopping")
+	p.misses("Pause")
 	p.picture("names-stopping")
 	p.visit("/workflows")
 	p.sees("stopping")
 	p.accessible()
+
+	p.visit("/workflows/" + cancelled.ID())
+	p.act("Cancel by force")
+	p.agree("Cancel order-102 by force?")
+	s.ended(cancelled, heddle.Cancelled)
 }

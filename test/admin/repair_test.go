@@ -225,8 +225,10 @@ func TestTheRepairAfterAnAlertIsOfferedAndNamesTheAlert(t *testing.T) {
 const olderEngine = `(() => {
 	const { fetch } = window;
 	window.fetch = async (url, request) => {
-		if (/recommended|skipInDoubt|skipResolved|hideReplaced/.test(request.body)) {
-			return Response.json({ code: "invalid_argument", message: "unknown field in " + request.body }, { status: 400 });
+		const unknown = /"(recommended|skipInDoubt|skipResolved|hideReplaced|mergeBatches|withCauses)":/.exec(request.body)
+			?? (/WorkflowService.(List|Graph)$/.test(url) && /"(search|batch)":/.exec(request.body));
+		if (unknown) {
+			return Response.json({ code: "invalid_argument", message: 'unknown field "' + unknown[1] + '"' }, { status: 400 });
 		}
 		return url.endsWith("ClusterService/Status") ? Response.json({ members: [{ version: "0.7.0", features: { abilities: "11" } }] }) : fetch(url, request);
 	};
@@ -249,6 +251,21 @@ func TestOnlyTheExplicitRetryIsOfferedWithAnOlderEngine(t *testing.T) {
 	p.sees("retried jobs do not wait for each other")
 	p.agree("Retry everything that failed in spring?")
 	s.repeated("broken 1", "broken 2")
+}
+
+func TestRunsAreFoundWithAnOlderEngine(t *testing.T) {
+	t.Parallel()
+	s := newRepairSite(t)
+	s.finishBatch("spring", heddle.Succeeded, 0, "offer")
+	s.finishBatch("autumn", heddle.Succeeded, 0, "reminder")
+	p := open(t, s.url, "/workflows", wide)
+	p.sees("spring", "autumn")
+	p.until(olderEngine)
+	p.press(".namefilter input")
+	p.types("spr" + enter)
+	p.misses("autumn")
+	p.sees("spring")
+	p.misses("unknown field")
 }
 
 func TestAFlowWithAnOutOfDateBatchCanBeRestarted(t *testing.T) {

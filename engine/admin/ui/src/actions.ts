@@ -120,7 +120,10 @@ export function workflowActions(t: Omit<GroupTarget, "node">): Action[] {
   const root = { ...t, node: 0 };
   const list: Action[] = [];
   if (canRetry(root)) list.push(...groupRetries(root));
-  if (!ended(t.state)) {
+  if (t.isStopping) {
+    if (t.paused) list.push(resume(root));
+    if (!t.isForced) list.push(cancelByForce(root));
+  } else if (!ended(t.state)) {
     list.push(t.paused ? resume(root) : pause(root));
     if (t.open) list.push(seal(root));
     list.push(cancel(root, "workflow"));
@@ -213,6 +216,18 @@ function cancel(t: Target, word: "job" | "batch" | "workflow"): Action {
   }, async (a) => {
     return describeCancel(t, await call("WorkflowService/Cancel", { ...request(a.options), ...noteIn(a) }), false);
   }, (options) => ({ cancel: request(options) }));
+}
+
+/** Forces the cancellation of a run that is already stopping. */
+function cancelByForce(t: Target): Action {
+  const request = { ...nodeAddress(t), force: true };
+  return actionWithQuestion({ label: forceOption.action, effect: "Skips the remaining cleanup jobs and undo functions" }, {
+    title: `Cancel ${t.label} by force?`,
+    text: "The run is already stopping. Its remaining cleanup jobs and undo functions are skipped. It still waits for running jobs to stop.",
+    action: forceOption.action,
+    note: true,
+    danger: true,
+  }, async (a) => describeCancel(t, await call("WorkflowService/Cancel", { ...request, ...noteIn(a) }), false), () => ({ cancel: request }));
 }
 
 /** What a cancel has done, and what is left to do. */

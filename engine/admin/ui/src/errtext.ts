@@ -29,6 +29,11 @@ export function namesField(refusal: string, field: string): boolean {
   return refusal.includes(field);
 }
 
+/** A stricter form of namesField, for a field whose name is a common word. */
+export function isUnknownField(refusal: string, field: string): boolean {
+  return refusal.includes(`unknown field "${field}"`);
+}
+
 /** Makes a sentence of "is empty", which is shown without the name of its field. */
 function withSubject(problem: string): string {
   return problem.replace(/^(?=(is|has) )/, "This ");

@@ -181,26 +181,23 @@ interface NamedNode {
   batchPath?: string;
 }
 
-/** Whether a node is in a batch inside another batch. The inner one usually stands for one item, such as a file. */
-export function isInItem({ batchPath = "" }: NamedNode): boolean {
-  return batchPath.includes("/");
-}
-
 /**
  * What people call the nodes of one list, such as "part-7.csv/transform". The batches that contain all of them are omitted.
- * A node without a name gets its number, unless its item identifies it.
+ * A node without a name gets its number, unless its batches distinguish it from the others in the list.
  */
 export function nodeLabels(nodes: readonly NamedNode[]): string[] {
   const paths = nodes.map((n) => (n.batchPath ? n.batchPath.split("/") : []));
   const firstDifference = paths[0]?.findIndex((name, depth) => paths.some((path) => path[depth] !== name));
-  const shared = nodes.every((n) => n.node === nodes[0]!.node) ? 0 : firstDifference === -1 ? paths[0]!.length : firstDifference;
+  const isAlone = nodes.every((n) => n.node === nodes[0]!.node);
+  const shared = isAlone ? 0 : firstDifference === -1 ? paths[0]!.length : firstDifference ?? 0;
   const labels = nodes.map((n, i) => [...paths[i]!.slice(shared), n.name || kindLabel(n.kind) || "node"].join("/"));
   const lastNodeOf = new Map(labels.map((label, i) => [label, nodes[i]!.node]));
   const ambiguous = new Set(labels.filter((label, i) => lastNodeOf.get(label) !== nodes[i]!.node));
-  return nodes.map((n, i) => (n.name || (isInItem(n) && !ambiguous.has(labels[i]!)) ? labels[i]! : `${labels[i]} ${n.node ?? 0}`));
+  const isDistinct = (i: number): boolean => !isAlone && paths[i]!.length > shared && !ambiguous.has(labels[i]!);
+  return nodes.map((n, i) => (n.name || isDistinct(i) ? labels[i]! : `${labels[i]} ${n.node ?? 0}`));
 }
 
-/** What people call a node on its own, such as "import/part-7.csv/transform". */
+/** What people call a node on its own, such as "import/part-7.csv/transform". Without a name, it also gets its number, since its batch may have many like it. */
 export function nodeLabel(n: NamedNode): string {
   return nodeLabels([n])[0]!;
 }

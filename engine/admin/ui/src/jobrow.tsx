@@ -8,7 +8,7 @@ import { token } from "./filter.ts";
 import type { Job } from "./gen/api.ts";
 import { href, withQuery } from "./router.ts";
 import { FlowState, Stands } from "./flowrow.tsx";
-import { capital, isInItem, isKeyOfRow, kindLabel, nodeLabel, shortId, unescaped } from "./format.ts";
+import { capital, isKeyOfRow, kindLabel, nodeLabel, shortId, unescaped } from "./format.ts";
 import { ended, stateName, wordOf } from "./state.ts";
 import { builtinKinds } from "./tables.ts";
 
@@ -24,7 +24,7 @@ export function jobLabel(j: Job): string {
 
 /** What people call a job where its batches are not shown. */
 export function labelWithItem(j: Job): string {
-  return isInItem(j) ? nodeLabel(j) : jobLabel(j);
+  return j.batchPath ? nodeLabel(j) : jobLabel(j);
 }
 
 /** What questions and answers call a job: by the unique key of its run, if there is one. */

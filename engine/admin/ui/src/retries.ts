@@ -54,7 +54,7 @@ export function groupRetries(t: GroupTarget): Action[] {
     repairs: t.workflowId,
     action: "Retry",
     options: [downstream],
-    outcome: `The retried jobs of ${t.label} will run again`,
+    outcome: `${t.label} is being retried`,
   };
   if (t.state === "cancelled" || (t.state !== "failed" && t.failed === 0)) return [explicitRetry(t, resume, resuming(t, question), [skipResolved])];
   const repair = recommendedRepair(t, {

@@ -1,6 +1,6 @@
 // Calls of the engine's Connect services: JSON over fetch, server streams in
 // Connect's envelopes.
-import { namesField } from "./errtext.ts";
+import { isUnknownField, namesField } from "./errtext.ts";
 import type { Methods } from "./gen/api.ts";
 
 export type Method = keyof Methods;
@@ -48,18 +48,37 @@ export function explain(e: unknown): string {
 const listsWithoutInternals: readonly Unary[] = ["JobService/List", "WorkflowService/List", "FlowService/Standings"];
 
 /** Fields that only refine a response. A request is repeated without one that an older engine rejects. */
-const optionalFields = ["hideInternals", "hideReplaced", "maxCards", "mergeBatches"];
+const optionalFields = ["hideInternals", "hideReplaced", "maxCards", "mergeBatches", "withCauses"];
+
+type Fields = Record<string, unknown>;
+
+/** Removes a field from a request, and from its selection or filter. The result is undefined if none of them has it. */
+function withoutField(request: Fields, field: string): Fields | undefined {
+  if (request[field] !== undefined) return { ...request, [field]: undefined };
+  const part = ["selection", "filter"].find((name) => request[name]);
+  const changed = part && withoutField(request[part] as Fields, field);
+  return changed ? { ...request, [part]: changed } : undefined;
+}
+
+/** The request to send instead of one that an older engine has rejected, if there is any. */
+function forOlderEngine(method: Unary, request: Fields, message: string): Fields | undefined {
+  if (method === "WorkflowService/List" && request["search"] !== undefined && isUnknownField(message, "search")) {
+    return { ...request, search: undefined, nameStart: request["search"] || request["nameStart"] };
+  }
+  return optionalFields.filter((field) => namesField(message, field)).map((field) => withoutField(request, field)).find(Boolean);
+}
 
 /** Calls a method, for example call("JobService/Get", { id }). */
 export async function call<M extends Unary>(method: M, request: Request<M>, signal?: AbortSignal): Promise<Response<M>> {
-  const sent = (listsWithoutInternals.includes(method) ? { hideInternals: true, ...request } : request) as Record<string, unknown>;
+  const sent = (listsWithoutInternals.includes(method) ? { hideInternals: true, ...request } : request) as Fields;
   const answer = await post(method, "application/json", JSON.stringify(sent), signal);
   const text = await body(answer, signal);
-  const rejected = !answer.ok && optionalFields.find((field) => sent[field] !== undefined && namesField(text, field));
-  if (rejected) return call(method, { ...request, [rejected]: undefined }, signal);
-  const filter = sent["filter"] as { mergeBatches?: boolean } | undefined;
-  if (!answer.ok && filter?.mergeBatches && namesField(text, "mergeBatches")) return call(method, { ...request, filter: { ...filter, mergeBatches: undefined } }, signal);
-  if (!answer.ok) throw refusal(answer.status, text);
+  if (!answer.ok) {
+    const error = refusal(answer.status, text);
+    const simpler = forOlderEngine(method, sent, error.message);
+    if (simpler) return call(method, simpler as Request<M>, signal);
+    throw error;
+  }
   try {
     return JSON.parse(text) as Response<M>;
   } catch {

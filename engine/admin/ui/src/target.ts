@@ -29,6 +29,10 @@ export interface GroupTarget extends Target {
   cancelled: number;
   /** People have resolved all its failures. */
   isResolved?: boolean;
+  /** The run was cancelled, but has not finished yet. */
+  isStopping?: boolean;
+  /** The run was cancelled by force. */
+  isForced?: boolean;
   /** A repair has skipped it. */
   isObsolete?: boolean;
 }

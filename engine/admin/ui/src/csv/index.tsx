@@ -25,6 +25,8 @@ const keyColumns: [string, (w: KeyedWork) => string | undefined][] = [
   ["created", (w) => w.createdAt], ["ended", (w) => w.finishedAt], ["schedule", (w) => w.schedule],
 ];
 
+const BATCH_COLUMN = "batch";
+
 /** How many columns the fields of arguments may take. Arguments that would need more stay in one cell. */
 const MAX_ARG_COLUMNS = 250;
 
@@ -32,7 +34,7 @@ const MAX_ARG_COLUMNS = 250;
 export async function save(name: string, from: Source, signal: AbortSignal, progress: (rows: number) => void): Promise<void> {
   const jobFilter = "jobs" in from ? from.jobs : undefined;
   const keyExportFilter = "keysOf" in from ? from.keysOf : undefined;
-  const sheet = new Sheet((jobFilter ? jobColumns : keyExportFilter ? keyColumns : []).map(([column]) => column));
+  const sheet = new Sheet((jobFilter ? jobColumns : keyExportFilter ? keyColumns : []).map(([column]) => column), jobFilter && BATCH_COLUMN);
   const read: ReadPage<unknown> = typeof from === "function" ? from : async (page) => {
     if (keyExportFilter) {
       const answer = await call("JobService/Keys", { ...page, filter: keyExportFilter }, signal);
@@ -58,7 +60,7 @@ function keyCells(work: KeyedWork): Cells {
 
 export function jobCells(j: Job, sheet: Sheet): Cells {
   const own: Cells = jobColumns.map(([column, textOf]) => [column, textOf(j) ?? ""]);
-  const batch: Cells = j.batchPath ? [["batch", j.batchPath]] : [];
+  const batch: Cells = j.batchPath ? [[BATCH_COLUMN, j.batchPath]] : [];
   return [...own, ...argCells(j, sheet), ...batch];
 }
 

@@ -19,9 +19,12 @@ function csvLine(cells: (string | undefined)[]): string {
 /** A table that gets its columns from the rows, in the order in which they appear. */
 export class Sheet {
   readonly columns = new Map<string, number>();
-  private readonly lines: [text: string, cells: number][] = [];
+  private readonly lines: [text: string, cells: number, lastCell: string | undefined][] = [];
+  private readonly lastColumn: string | undefined;
 
-  constructor(columns: string[] = []) {
+  /** If any row has lastColumn, it follows all other columns, so that it never changes their positions. */
+  constructor(columns: string[] = [], lastColumn?: string) {
+    this.lastColumn = lastColumn;
     for (const name of columns) this.columns.set(name, this.columns.size);
   }
 
@@ -32,14 +35,20 @@ export class Sheet {
   add(row: [column: string, text: string][]): void {
     const cells: string[] = [];
     for (const [name, text] of row) {
+      if (name === this.lastColumn) continue;
       if (!this.columns.has(name)) this.columns.set(name, this.columns.size);
       cells[this.columns.get(name)!] = text;
     }
-    this.lines.push([csvLine(cells), Math.max(1, cells.length)]);
+    this.lines.push([csvLine(cells), Math.max(1, cells.length), row.find(([name]) => name === this.lastColumn)?.[1]]);
   }
 
   /** The lines of the file. It begins with the mark by which Excel knows UTF-8. */
   parts(): string[] {
-    return [`\ufeff${csvLine([...this.columns.keys()])}\r\n`, ...this.lines.map(([text, cells]) => `${text}${",".repeat(Math.max(0, this.columns.size - cells))}\r\n`)];
+    const hasLastColumn = this.lines.some(([, , lastCell]) => lastCell !== undefined);
+    const ending = (lastCell: string | undefined): string => (hasLastColumn ? `,${csvLine([lastCell])}\r\n` : "\r\n");
+    return [
+      `\ufeff${csvLine([...this.columns.keys()])}${ending(this.lastColumn)}`,
+      ...this.lines.map(([text, cells, lastCell]) => `${text}${",".repeat(Math.max(0, this.columns.size - cells))}${ending(lastCell)}`),
+    ];
   }
 }

@@ -111,6 +111,7 @@ function Chosen({ of, o }: { of: Selection | undefined; o: Operation }): JSX.Ele
   if (ids.length > 0) return <JobLinks name="jobs" ids={ids} summary={`${plural(ids.length, "job")} selected one by one`} />;
   const f = of?.filter ?? {};
   const tokens = tokensOf(f);
+  const isSearchable = !f.mergeBatches; // the term card: would find the jobs of only one item
   const state = (f.states ?? []).map(stateName).join(",");
   return (
     <div class="stack tight">
@@ -120,7 +121,7 @@ function Chosen({ of, o }: { of: Selection | undefined; o: Operation }): JSX.Ele
         {of?.taggedWorkflows ? <span>and the workflows with that tag</span> : null}
         {of?.all ? <span>all jobs</span> : null}
       </div>
-      <a href={href("/jobs", { state, q: writeTokens(tokens) })}>{o.finishedAt ? "What matches this filter today" : "What matches this filter now"}</a>
+      {isSearchable ? <a href={href("/jobs", { state, q: writeTokens(tokens) })}>{o.finishedAt ? "What matches this filter today" : "What matches this filter now"}</a> : null}
     </div>
   );
 }

@@ -9,6 +9,7 @@ import { number } from "../format.ts";
 import { useKeys } from "../keyboard.ts";
 import { param, setQuery } from "../router.ts";
 import { CardView, Patterns } from "./cards.tsx";
+import { rescanMs } from "./causes.tsx";
 import { cardOf, choiceOf, choose, chosen, numbersIn, parseChoice, shownItem, toggleNumber, wholeGraphQuery, type Choice } from "./choice.ts";
 import { Edges } from "./edges.tsx";
 import { useCriticalPath } from "./critical.tsx";
@@ -34,7 +35,7 @@ export function GraphView({ id, model }: { id: string; model: Model }): JSX.Elem
   const node = only?.card === undefined ? only?.node ?? 0 : 0;
   const isItem = shownItem() > 0;
   const lineage = useLineage(id, isItem ? 0 : node, model.running);
-  const item = useItem(id, shownItem(), model.running);
+  const item = useItem(id, shownItem(), model.running ? rescanMs(model) : undefined);
   const { scene, read } = isItem ? item : lineage;
   const whole = node > 0 ? scene : model.scene;
   const centre = whole && cardOf(whole.graph, only);
@@ -51,7 +52,7 @@ export function GraphView({ id, model }: { id: string; model: Model }): JSX.Elem
         </div>
       ) : null}
       {node > 0 && read.error ? <Failure error={read.error} retry={read.reload} /> : null}
-      {!whole ? <p class="loading" role="status">Loading…</p>
+      {!whole ? (read.error ? null : <p class="loading" role="status">Loading…</p>)
         : whole.graph.cards.length === 0 ? <Notice>This workflow has no nodes.</Notice>
         : <Screen id={id} whole={whole} part={part} model={model} lineage={node > 0} />}
     </div>

@@ -40,10 +40,10 @@ export function InspectCard({ id, card, model, scene }: { id: string; card: Card
       <>
         <div class="wf-what">
           <h2>{card.label}</h2>
-          <p class="muted">{number(card.isBatch ? card.size : scene.graph.cards[card.box]!.size)} batches. Click one for its graph.</p>
+          <p class="muted">{number(card.isBatch ? card.size : scene.graph.cards[card.box]!.size)} items. Select one to see its graph.</p>
         </div>
         <div class="wf-part">
-          {card.isBatch ? <MergedBatches id={id} card={card} model={model} /> : <>{stateFilter}<StageItems id={id} card={card} model={model} /></>}
+          {card.isBatch ? <MergedBatches id={id} card={card} model={model} status={status} /> : <>{stateFilter}<StageItems id={id} card={card} model={model} /></>}
         </div>
         {actions}
       </>

@@ -8,18 +8,19 @@ import { useLoad, type Loaded } from "../load.ts";
 import { CARD_OPTIONS } from "../plan.ts";
 import { withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
-import { stateOf } from "../state.ts";
+import { stateName, stateOf } from "../state.ts";
 import { rescanMs } from "./causes.tsx";
 import { itemQuery } from "./choice.ts";
 import type { Card } from "./graph.ts";
-import { filterOfPart, ListLinks, readJobs } from "./jobs.tsx";
+import { filterOfPart, ListLinks, readFirstJobs } from "./jobs.tsx";
 import type { Model } from "./model.ts";
 import { chosenStates } from "./opened.tsx";
+import type { CardStatus } from "./status.ts";
 
 const MAX_JOBS_SHOWN = 20;
 const MAX_BATCHES_SHOWN = 100;
-/** The states whose batches are read one after the other. The empty list stands for all states. */
-const BATCH_ORDER: State[][] = [["STATE_FAILED"], ["STATE_RUNNING"], []];
+/** The states whose batches are listed before the others. */
+const FIRST_STATES: State[] = ["STATE_FAILED", "STATE_RUNNING"];
 
 interface Props {
   id: string;
@@ -35,11 +36,11 @@ function ReadStatus({ read }: { read: Loaded<unknown> }): JSX.Element | null {
 export function StageItems({ id, card, model }: Props): JSX.Element {
   const part = { card: card.first };
   const filter = { ...filterOfPart(id, part), states: [...chosenStates()].flatMap((s) => stateOf(s) ?? []) };
-  const read = useLoad(`items ${JSON.stringify(filter)} ${model.running}`, (signal) => readJobs(filter, "JOB_ORDER_FAILED_FIRST", { pageSize: MAX_JOBS_SHOWN }, signal), rescanMs(model));
+  const read = useLoad(`items ${JSON.stringify(filter)} ${model.running}`, (signal) => readFirstJobs(filter, MAX_JOBS_SHOWN, signal), rescanMs(model));
   return (
     <>
       <ReadStatus read={read} />
-      {read.data?.rows.length === 0 && !read.data.next ? <p class="muted">No job matches.</p> : null}
+      {read.data?.rows.length === 0 ? <p class="muted">No job matches.</p> : null}
       <ul class="wf-nodes wf-items">
         {read.data?.rows.map(({ node = 0, batch = 0, batchPath, name, state, error }) => (
           <li key={node}>
@@ -55,9 +56,9 @@ export function StageItems({ id, card, model }: Props): JSX.Element {
 }
 
 /** Reads the first batches of a card. In a large run, a page may end early, even before its first match. */
-async function readBatches(id: string, card: Card, signal: AbortSignal): Promise<Batch[]> {
+async function readBatches(id: string, card: Card, firstStates: State[], signal: AbortSignal): Promise<Batch[]> {
   const batches = new Map<number | undefined, Batch>();
-  for (const states of BATCH_ORDER) {
+  for (const states of [...firstStates.map((state) => [state]), []]) {
     for (let pageToken: string | undefined = ""; pageToken !== undefined && batches.size < MAX_BATCHES_SHOWN;) {
       const page: MembersResponse = await call("WorkflowService/Members", { workflowId: id, ...CARD_OPTIONS, group: card.index, states, pageSize: MAX_BATCHES_SHOWN, pageToken }, signal);
       for (const batch of page.batches ?? []) batches.set(batch.node, batch);
@@ -68,8 +69,10 @@ async function readBatches(id: string, card: Card, signal: AbortSignal): Promise
 }
 
 /** The batches on a card of several. */
-export function MergedBatches({ id, card, model }: Props): JSX.Element {
-  const read = useLoad(`batches ${id} ${card.index} ${model.running}`, (signal) => readBatches(id, card, signal), rescanMs(model));
+export function MergedBatches({ id, card, model, status }: Props & { status: CardStatus }): JSX.Element {
+  // A search for a state that no batch has would scan the whole card.
+  const firstStates = FIRST_STATES.filter((state) => status.batches?.[stateName(state)] !== 0);
+  const read = useLoad(`batches ${id} ${card.index} ${model.running} ${firstStates.join()}`, (signal) => readBatches(id, card, firstStates, signal), rescanMs(model));
   return (
     <>
       <ReadStatus read={read} />

@@ -9,7 +9,7 @@ import { Icon } from "../components/icon.tsx";
 import { JsonView } from "../components/json.tsx";
 import { Failure } from "../components/notice.tsx";
 import { token } from "../filter.ts";
-import { duration, isInItem, keyOfRun, kindLabel, millis, nodeLabel } from "../format.ts";
+import { duration, keyOfRun, kindLabel, millis, nodeLabel } from "../format.ts";
 import type { Job, Relative } from "../gen/api.ts";
 import { isFlow, jobHref, jobLabel, JobState, keyedLabel, labelWithItem, triesText } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
@@ -49,7 +49,7 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
   return (
     <>
       <div class="wf-what">
-        <h2>{isInItem(job) || card?.node !== 0 ? jobLabel(job) : nodeLabel({ ...job, batchPath: "" })}</h2>
+        <h2>{job.name || card?.node !== 0 ? jobLabel(job) : label}</h2>
         <p class="row"><JobState job={job} />{job.cancelRequested && !ended(state) && !isFlow(job.kind) ? <span class="tag warn">cancel requested</span> : null}{isHeld ? <span class="tag warn">held</span> : null}</p>
         <EnclosingBatches around={relatives.data?.around} />
         <Dismissal job={job} />

@@ -3,7 +3,7 @@ import type { ComponentChildren, JSX } from "preact";
 import { conditionText, DeadEdgeTag } from "../components/relatives.tsx";
 import { StateIcon } from "../components/state.tsx";
 import { Sentence } from "../components/time.tsx";
-import { isInItem, kindLabel, nodeLabel, number } from "../format.ts";
+import { nodeLabels, number } from "../format.ts";
 import type { BatchName, Reason, Relative, State } from "../gen/api.ts";
 import { reasonsTitle } from "../reasons.ts";
 import { param, setQuery, withQuery } from "../router.ts";
@@ -29,13 +29,14 @@ export function RelativeList({ title, list: all = [], total: ofAll, parent }: { 
   const list = all.filter((r) => !isInternal(r));
   const total = ofAll - (all.length - list.length);
   if (list.length === 0) return null;
+  const labels = nodeLabels(list.map((r) => ({ ...r, kind: r.kind || "batch" })));
   return (
     <InspectorSection title={title} count={number(total)}>
       <ul class="wf-nodes">
-        {list.slice(0, 50).map((r) => (
+        {list.slice(0, 50).map((r, i) => (
           <li key={r.node}>
             <StateIcon state={r.state} />
-            <NodeLink node={r.node ?? 0}>{isInItem(r) ? nodeLabel(r) : r.name || kindLabel(r.kind) || `batch ${r.node}`}</NodeLink>
+            <NodeLink node={r.node ?? 0}>{labels[i]}</NodeLink>
             {conditionText(r.on) ? <span class="tag">{conditionText(r.on)}</span> : null}
             {r.died ? <DeadEdgeTag parent={parent ?? r.state} /> : null}
           </li>

@@ -40,9 +40,17 @@ export function filterOfPart(id: string, { batch, card }: Part): JobFilter {
 }
 
 /** A search also finds replaced jobs, since they may have sent the email in question. */
-export async function readJobs(filter: JobFilter, order: JobOrder, page: { pageSize: number; pageToken?: string }, signal: AbortSignal): Promise<PageOf<Job>> {
+async function readJobs(filter: JobFilter, order: JobOrder, page: { pageSize: number; pageToken?: string }, signal: AbortSignal): Promise<PageOf<Job>> {
   const answer = await call("JobService/List", { ...page, filter, order, hideReplaced: !filter.args }, signal);
   return { rows: answer.jobs ?? [], next: answer.nextPageToken ?? "", searchedBackTo: answer.searchedBackTo };
+}
+
+/** Reads the first page that has any jobs, with the failed ones first. In a large run, a page may end before its first match. */
+export async function readFirstJobs(filter: JobFilter, pageSize: number, signal: AbortSignal): Promise<PageOf<Job>> {
+  let page: PageOf<Job> = { rows: [], next: "" };
+  do page = await readJobs(filter, "JOB_ORDER_FAILED_FIRST", { pageSize, pageToken: page.next }, signal);
+  while (page.rows.length === 0 && page.next);
+  return page;
 }
 
 /** For each job, those of its arguments that tell it from the other jobs of its kind. */
@@ -158,13 +166,13 @@ function columnsOf(args: ReadonlyMap<Job, string>, waits: (j: Job) => string): C
 /** The first jobs of a part in the chosen states, with links to the whole list. */
 export function FirstJobs({ id, model, part }: { id: string; model: Model; part: Part }): JSX.Element {
   const filter = { ...filterOfPart(id, part), states: [...chosenStates()].flatMap((s) => stateOf(s) ?? []) };
-  const read = useLoad(`first jobs ${JSON.stringify(filter)} ${model.running}`, (signal) => readJobs(filter, "JOB_ORDER_FAILED_FIRST", { pageSize: JOBS_IN_INSPECTOR }, signal), rescanMs(model));
+  const read = useLoad(`first jobs ${JSON.stringify(filter)} ${model.running}`, (signal) => readFirstJobs(filter, JOBS_IN_INSPECTOR, signal), rescanMs(model));
   const jobs = read.data?.rows ?? [];
   const [args, labels] = [distinctArgs(jobs), nodeLabels(jobs)];
   return (
     <>
       {read.error ? <Failure error={read.error} retry={read.reload} /> : read.data ? null : <p class="loading" role="status">Loading…</p>}
-      {read.data && jobs.length === 0 && !read.data.next ? <p class="muted">No job matches.</p> : null}
+      {read.data && jobs.length === 0 ? <p class="muted">No job matches.</p> : null}
       <ul class="wf-nodes">
         {jobs.map((j, i) => (
           <li key={j.node}>

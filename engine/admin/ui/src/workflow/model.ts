@@ -1,11 +1,12 @@
 // The data of the workflow page. The graph is read at first and whenever its cards have changed. The statuses of its cards are live.
 import { computed, signal, type ReadonlySignal, type Signal } from "@preact/signals";
 import { useEffect, useMemo, useRef } from "preact/hooks";
-import type { Batch, CardCounts, Workflow } from "../gen/api.ts";
+import { isUnknownField } from "../errtext.ts";
+import type { Batch, CardCounts, GraphResponse, Workflow } from "../gen/api.ts";
 import { useLoad, type Loaded } from "../load.ts";
 import { useView, workflowLive } from "../live.ts";
 import { CARD_OPTIONS } from "../plan.ts";
-import { call } from "../rpc.ts";
+import { call, explain, RpcError } from "../rpc.ts";
 import { stateName, type StateName } from "../state.ts";
 import { jobsOf } from "../workflowrow.tsx";
 import { graphOf, lineageGraph, type Graph } from "./graph.ts";
@@ -95,9 +96,15 @@ export function useModel(id: string): Model {
   return { workflow, scene, lists, state, running: state === "running", read: read.error ? read : (workflowRead as Loaded<unknown>) };
 }
 
-/** The picture of one batch with its contents; batch 0 asks for none. */
-export function useItem(id: string, batch: number, running: boolean): { scene: Scene | undefined; read: Loaded<unknown> } {
-  const read = useLoad(batch > 0 ? `item ${id} ${batch}` : "", (s) => call("WorkflowService/Graph", { workflowId: id, ...CARD_OPTIONS, batch }, s), running ? 3000 : undefined);
+function readItem(id: string, batch: number, abort: AbortSignal): Promise<GraphResponse> {
+  return call("WorkflowService/Graph", { workflowId: id, ...CARD_OPTIONS, batch }, abort).catch((e: unknown) => {
+    throw isUnknownField(explain(e), "batch") ? new RpcError("failed_precondition", "the graph of one item is not available until all engines are upgraded") : e;
+  });
+}
+
+/** The picture of one batch with its contents; batch 0 asks for none. Its counts may scan the whole run. */
+export function useItem(id: string, batch: number, refreshMs: number | undefined): { scene: Scene | undefined; read: Loaded<unknown> } {
+  const read = useLoad(batch > 0 ? `item ${id} ${batch}` : "", (s) => readItem(id, batch, s), refreshMs);
   const answer = read.stale || batch === 0 ? undefined : read.data;
   const scene = useMemo((): Scene | undefined => {
     if (!answer) return undefined;

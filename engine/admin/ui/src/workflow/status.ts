@@ -8,6 +8,8 @@ export interface CardStatus {
   /** For a single node, its own state. For several, the result of dominantState. */
   state: StateName;
   counts: Record<StateName, number> & { total: number };
+  /** The batches on a card of several, by state. */
+  batches?: Record<StateName, number>;
   /** The state of a batch itself, which may differ from that of its members. */
   own: StateName | undefined;
   /** The card needs no repair, because its failures are tolerated or a batch around it has succeeded. */
@@ -38,6 +40,7 @@ export function timedStatusOf(card: Card, c: Pick<CardCounts, "counts" | "state"
   const countsBatches = card.isBatch && card.node === 0 && !card.isBox;
   const status = {
     ...cardStatusOf(card, countsBatches ? c.counts : jobs, c.state), isOutOfDate: Boolean(outOfDate),
+    ...(card.isBatch && card.node === 0 ? { batches: tally(c.counts) } : {}),
     ...(countsBatches || !c.current ? {} : { toleratedJobs: Number(tolerated), resolvedJobs: Number(resolved) }),
     startedAt, idleMs, finishedAt: startedAt === undefined || tookMs === undefined ? millis(c.finishedAt) : startedAt + idleMs + tookMs,
   };
