@@ -315,9 +315,20 @@ func (p *program) showBatch(cmd *cobra.Command, e *dial.Engine, n node) error {
 	return p.printJobs(res.Msg.GetBlockers())
 }
 
-// printBatches prints the first batches below other results.
+// printBatches prints the first batches below other results. If it cannot print all, the failed ones come first.
 func (p *program) printBatches(all []*heddlev1.Batch) error {
 	const maxRows = 20
+	if len(all) > maxRows {
+		var failed, others []*heddlev1.Batch
+		for _, b := range all {
+			if b.GetState() == heddlev1.State_STATE_FAILED {
+				failed = append(failed, b)
+			} else {
+				others = append(others, b)
+			}
+		}
+		all = slices.Concat(failed, others)
+	}
 	g := output.Grid{Columns: []output.Column{{Title: "batch", Cut: true}, {Title: "state"}, {Title: "members", Cut: true}}}
 	for _, b := range all[:min(len(all), maxRows)] {
 		g.Rows = append(g.Rows, []string{cmp.Or(b.GetPath(), b.GetName(), strconv.Itoa(int(b.GetNode()))), batchStateText(b), strings.Join(slices.Insert(mapped(batchDelays(b), (*heddlev1.Reason).GetText), 0, countsText(itemsOf(b))), "; ")})

@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -28,10 +29,10 @@ const stores = 40
 var (
 	noRetries = heddle.JobOptions{Retry: &heddle.Retry{Attempts: 1}}
 
-	// The argument of these three kinds is the number of a store.
-	download  = heddle.NewKind[int, heddle.None]("download", noRetries)
-	transform = heddle.NewKind[int, heddle.None]("transform", noRetries)
-	load      = heddle.NewKind[int, heddle.None]("load", noRetries)
+	// The argument of these three kinds is the name of a file.
+	download  = heddle.NewKind[string, heddle.None]("download", noRetries)
+	transform = heddle.NewKind[string, heddle.None]("transform", noRetries)
+	load      = heddle.NewKind[string, heddle.None]("load", noRetries)
 
 	notify = heddle.NewKind[string, heddle.None]("notify")
 )
@@ -47,16 +48,15 @@ func main() {
 	}
 }
 
-func fileOf(store int) string { return fmt.Sprintf("store-%02d.csv", store) }
-
 func graph() *heddle.Workflow {
 	wf := heddle.NewWorkflow("sales-etl")
 	files := wf.Batch("import")
 	for store := 1; store <= stores; store++ {
-		file := files.Batch(fileOf(store))
-		downloaded := file.Add(download.Job(store))
-		transformed := file.Add(transform.Job(store)).After(downloaded)
-		file.Add(load.Job(store, heddle.JobOptions{Name: "load"})).After(transformed)
+		name := fmt.Sprintf("store-%02d.csv", store)
+		file := files.Batch(name)
+		downloaded := file.Add(download.Job(name))
+		transformed := file.Add(transform.Job(name)).After(downloaded)
+		file.Add(load.Job(name, heddle.JobOptions{Name: "load"})).After(transformed)
 	}
 	wf.Add(notify.Job("the sales report is ready", heddle.JobOptions{Name: "publish"})).After(files)
 	wf.Add(notify.Job("the import failed", heddle.JobOptions{Name: "alert"})).After(files.On(heddle.Failed))
@@ -65,15 +65,17 @@ func graph() *heddle.Workflow {
 
 // register adds handlers that only simulate work. Some of them fail until isFixed is set.
 func register(w *heddle.Worker, isFixed *atomic.Bool) {
-	download.Do(w, func(context.Context, int) error { return nil })
-	transform.Do(w, func(_ context.Context, store int) error {
-		if store%9 == 0 && !isFixed.Load() {
-			return fmt.Errorf(`parse %s: column "vat" is missing`, fileOf(store))
+	malformed := []string{"store-09.csv", "store-18.csv", "store-27.csv", "store-36.csv"}
+	refused := []string{"store-16.csv", "store-32.csv"}
+	download.Do(w, func(context.Context, string) error { return nil })
+	transform.Do(w, func(_ context.Context, file string) error {
+		if slices.Contains(malformed, file) && !isFixed.Load() {
+			return fmt.Errorf(`parse %s: column "vat" is missing`, file)
 		}
 		return nil
 	})
-	load.Do(w, func(_ context.Context, store int) error {
-		if store%16 == 0 && !isFixed.Load() {
+	load.Do(w, func(_ context.Context, file string) error {
+		if slices.Contains(refused, file) && !isFixed.Load() {
 			return errors.New("the warehouse has too many connections")
 		}
 		return nil

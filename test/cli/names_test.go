@@ -100,6 +100,19 @@ func TestItemsCausesAndCancellationsAreNamed(t *testing.T) {
 	})
 }
 
+func TestShowListsFailedBatchesFirstIfItCannotListAll(t *testing.T) {
+	t.Parallel()
+	at, c := startEngine(t, func(*engine.Config) {})
+	c.Work(2, map[string]Handler{"bad": refuse("no header")})
+	var nodes []*heddlev1.NodeSpec
+	for _, letter := range "abcdefghijklmnopqrstuvwxy" {
+		nodes = append(nodes, Batch(string(letter)+".csv"))
+	}
+	id := c.Put(Graph(append(nodes, Batch("z.csv"), in("z.csv", Job("parse", "bad")))...))[0]
+	c.Want(id, "", heddlev1.State_STATE_FAILED)
+	wantSaid(t, at, "show "+id, exitDone, "\nz.csv  failed", "6 more batches")
+}
+
 // responseOf returns a function that gives the message of a response, or fails the test.
 func responseOf[T any](res *connect.Response[T], err error) func(*testing.T) *T {
 	return func(t *testing.T) *T {

@@ -169,6 +169,8 @@ export function FirstJobs({ id, model, part }: { id: string; model: Model; part:
   const read = useLoad(`first jobs ${JSON.stringify(filter)} ${model.running}`, (signal) => readFirstJobs(filter, JOBS_IN_INSPECTOR, signal), rescanMs(model));
   const jobs = read.data?.rows ?? [];
   const [args, labels] = [distinctArgs(jobs), nodeLabels(jobs)];
+  // The stages of one item usually have equal arguments, and are then told apart by their kinds.
+  const ownArgs = (j: Job): string => (jobs.some((other) => other !== j && args.get(other) === args.get(j)) ? "" : unescaped(args.get(j) ?? ""));
   return (
     <>
       {read.error ? <Failure error={read.error} retry={read.reload} /> : read.data ? null : <p class="loading" role="status">Loading…</p>}
@@ -177,7 +179,7 @@ export function FirstJobs({ id, model, part }: { id: string; model: Model; part:
         {jobs.map((j, i) => (
           <li key={j.node}>
             <StateIcon state={j.state} />
-            <a class="clip" title={nodeLabel(j)} href={withQuery({ fold: null, sel: part.card === undefined ? j.node : `c${part.card}.${j.node}` })}>{j.name || labels[i]!.includes("/") ? labels[i] : unescaped(args.get(j) ?? "") || labels[i]}</a>
+            <a class="clip" title={nodeLabel(j)} href={withQuery({ fold: null, sel: part.card === undefined ? j.node : `c${part.card}.${j.node}` })}>{j.name || labels[i]!.includes("/") ? labels[i] : ownArgs(j) || labels[i]}</a>
             {j.producer ? <span class="tag">producer</span> : null}
           </li>
         ))}
