@@ -129,7 +129,7 @@ UNION
 SELECT d.workflow_id FROM keyed d
  WHERE d.workflow_id = ANY($1::uuid[]) AND d.run = d.workflow_id
    AND NOT EXISTS (SELECT FROM flows x WHERE x.workflow_id = d.workflow_id AND x.node = 1 AND x.continued_by IS NOT NULL OFFSET 0)
-   AND NOT EXISTS (SELECT FROM keyed e WHERE e.key = d.key AND e.workflow_id > d.workflow_id AND e.run = e.workflow_id OFFSET 0)
+   AND NOT EXISTS (SELECT FROM keyed e WHERE e.key = d.key AND e.workflow_id > d.workflow_id AND e.run = e.workflow_id AND e.never_held IS NOT TRUE OFFSET 0)
    AND EXISTS (SELECT FROM keyed e WHERE e.key = d.key AND e.workflow_id < d.workflow_id AND e.run = e.workflow_id OFFSET 0)
 `
 
