@@ -45,7 +45,7 @@ func TestRetryRevivesTheGraph(t *testing.T) {
 	c.ways(nil)
 	p.click("Retry failed")
 	p.agree("Retry the failures of spring campaign")
-	p.sees("will run again", "10 succeeded")
+	p.sees("is being retried", "10 succeeded")
 	p.misses("skipped")
 	s.ended(r, heddle.Succeeded)
 	if n := skipped(); n != 0 {
@@ -194,7 +194,7 @@ func TestBatchActions(t *testing.T) {
 	c.ways(nil)
 	p.actInInspector("Retry failed")
 	p.agree("Retry the failures of mails?")
-	p.sees("will run again", "5 succeeded")
+	p.sees("is being retried", "5 succeeded")
 	s.ended(failed, heddle.Succeeded)
 
 	wf := heddle.NewWorkflow("open end")
@@ -341,7 +341,7 @@ func TestTwoTabsDoTheSame(t *testing.T) {
 	}
 	c.ways(nil)
 	tabs[0].agree("Retry the failures of spring campaign")
-	tabs[0].sees("will run again", "10 succeeded")
+	tabs[0].sees("is being retried", "10 succeeded")
 	s.ended(r, heddle.Succeeded)
 	tabs[1].agree("Retry the failures of spring campaign")
 	tabs[1].sees("nothing in it needs a repair", "10 succeeded")

@@ -44,7 +44,7 @@ func TestASkippedCompensationIsExplainedAndFinished(t *testing.T) {
 	p.click("Details")
 	p.sees(`half-done compensation will be skipped if the work before it succeeds: "refunds"`)
 	p.agree("Retry the failures of order?")
-	p.sees("will run again")
+	p.sees("is being retried")
 	p.visit("/workflows/" + run.ID() + "?sel=2")
 	p.sees(`batch is waiting for "ship"`)
 	allowShipping()

@@ -74,7 +74,7 @@ func releaseAsPrinted(t *testing.T, repository string) {
 	t.Helper()
 	// The copy has no history, so a branch with the name of each earlier release's commit takes its place.
 	commits := map[string]string{version: "HEAD", "flowcheck/" + version: "HEAD"}
-	for _, row := range regexp.MustCompile(`(?m)^\| \[(0\.[1-7]\.0)\]\S+ \| ([0-9a-f]{7,}) \|`).FindAllStringSubmatch(read("../CHANGELOG.md"), -1) {
+	for _, row := range regexp.MustCompile(`(?m)^\| \[(\d+\.\d+\.\d+)\]\S+ \| ([0-9a-f]{7,}) \|`).FindAllStringSubmatch(read("../CHANGELOG.md"), -1) {
 		commits["v"+row[1]] = row[2]
 		bash(t, repository, nil, fmt.Sprintf(`git branch %s "$(git commit-tree -m %[1]s HEAD^{tree})"`, row[2]))
 	}

@@ -62,7 +62,8 @@ function Progress({ of }: { of: Workflow }): JSX.Element | null {
   if (!of.flow && !of.error) return <StackedBar counts={jobsOf(of)} />;
   if (of.standing) return <Stands at={of.standing} />;
   const error = of.stuck?.error || of.error;
-  return error ? <span class="error-line mono">{firstLine(error)}</span> : null;
+  const isExample = !of.flow && tally(jobsOf(of)).failed > 1;
+  return error ? <span class="error-line mono">{isExample ? "e.g. " : ""}{firstLine(error)}</span> : null;
 }
 
 export const workflowColumns: Column<Workflow>[] = [
