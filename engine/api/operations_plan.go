@@ -49,7 +49,6 @@ func (s *operationService) Plan(ctx context.Context, req *connect.Request[heddle
 				Jobs: plan.Jobs, More: plan.More, Repeats: plan.TotalRepeats(), CancelsTakenBack: plan.Retry.CancelsTakenBack,
 				RetryWarning: plan.Retry.Warning(), InDoubt: plan.Retry.InDoubt, Omitted: plan.Retry.Omitted.Total(), Results: plan.Retry.Results,
 				StartedRuns: plan.StartedRuns, Resolved: plan.Resolved, Cards: cards, RepeatsNote: plan.RepeatsNote(),
-				Summary: summaryOf(command, plan, cards),
 			})
 		}
 	}
@@ -57,6 +56,7 @@ func (s *operationService) Plan(ctx context.Context, req *connect.Request[heddle
 	for i, plan := range plans {
 		if plan != nil {
 			res.Plans[i].Notes = plan.Notes()
+			res.Plans[i].Summary = summaryOf(commands[i], plan, res.Plans[i].GetCards())
 		}
 	}
 	return connect.NewResponse(res), nil
