@@ -84,8 +84,8 @@ func ExampleClient_Submit() {
 func ExampleNewWorkflow() {
 	addresses := []string{"a@example.org", "b@example.org"}
 	wf := heddle.NewWorkflow("campaign")
-	letter := wf.Add(Render.Job(Campaign{"spring"}, heddle.JobOptions{Name: "letter"}))
-	emails := wf.Batch("emails", heddle.BatchOptions{Tolerance: heddle.Percent(10)}).After(letter)
+	template := wf.Add(Render.Job(Campaign{"spring"}, heddle.JobOptions{Name: "template"}))
+	emails := wf.Batch("emails", heddle.BatchOptions{Tolerance: heddle.Percent(10)}).After(template)
 	emails.AddAll(jobsFor(slices.Values(addresses)))
 	wf.Add(Report.Job(Campaign{"spring"})).After(emails.On(heddle.Finished))
 	wf.Add(Alert.Job(Campaign{"spring"})).After(emails.On(heddle.Failed))

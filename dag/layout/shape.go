@@ -102,7 +102,7 @@ func (p *Picture) classesByTask(isCandidate []bool) []int32 {
 	return classes
 }
 
-// lettersOf returns the runs of letters in a label.
+// lettersOf splits a label into words, dropping digits and punctuation.
 func lettersOf(label string) []string {
 	return strings.FieldsFunc(label, func(r rune) bool { return !unicode.IsLetter(r) })
 }

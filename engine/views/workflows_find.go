@@ -105,7 +105,7 @@ func (v *Views) searchesOfRuns(ctx context.Context, q *db.Queries, req *heddlev1
 	return slices.Concat(byTag, searches, []workflowSearch{byKey}), err
 }
 
-// lowerASCIIPrefix returns the start of a text, up to its first letter that Postgres may lower differently from Go.
+// lowerASCIIPrefix returns the ASCII prefix of a text in lower case. Postgres and Go may convert other letters differently.
 func lowerASCIIPrefix(text string) string {
 	if i := strings.IndexFunc(text, func(r rune) bool { return r > '~' }); i >= 0 {
 		text = text[:i]

@@ -17,7 +17,9 @@ func Release(t testing.TB, commit string) string {
 	t.Helper()
 	rounds.Usual(t)
 	if exec.Command("git", "-C", Path("."), "cat-file", "-e", commit+"^{commit}").Run() != nil {
-		t.Skipf("missing tool: the git history with commit %s", commit) // testreport lists such tests in its summary
+		// A shallow clone or a source archive cannot build the release, and testing the current code against itself would
+		// prove nothing. testreport names the skipped test in its summary.
+		t.Skipf("missing tool: the git history with commit %s", commit)
 	}
 	dir := filepath.Join(Path("bin/test/releases"), commit)
 	if err := buildInto(dir, exec.Command("sh", Path("test/harness/build-release.sh"), commit, dir)); err != nil {

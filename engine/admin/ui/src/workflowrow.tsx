@@ -57,7 +57,7 @@ export function WorkflowState({ of }: { of: Workflow }): JSX.Element {
   return <>{own}{inside(stuck, plural(stuck, "stuck flow"), "stuck")}{inside(marked, `${plural(marked, "flow")} not undone`, "mark")}</>;
 }
 
-/** How far a run is, or why it has failed. A flow has no known end, so it says where it stands. */
+/** Shows a run's progress or its error. A flow has no known total, so it shows its current position instead. */
 function Progress({ of }: { of: Workflow }): JSX.Element | null {
   if (!of.flow && !of.error) return <StackedBar counts={jobsOf(of)} />;
   if (of.standing) return <Stands at={of.standing} />;

@@ -10,7 +10,7 @@ import type { Model } from "./model.ts";
 
 export function Inspector({ id, model }: { id: string; model: Model }): JSX.Element | null {
   const item = shownItem();
-  // The whole graph lacks the cards of an item's own graph, so the item stands for those with several nodes.
+  // In an item's graph, selecting a card with several nodes shows the item, because the full graph has no such card.
   const sel: Choice | undefined = item > 0 && chosen() && chosen()?.node === undefined ? { node: item } : chosen();
   const box = useRef<HTMLElement>(null);
   const key = sel ? `${sel.card ?? ""}.${sel.node ?? ""}` : "";
