@@ -84,7 +84,7 @@ test-large: node-modules ## run the package and system tests with large rounds: 
 	@HEDDLE_TEST=all $(REPORT) $(SYSTEM_TESTS) -- -tags slow $(TEST_FLAGS) $(PACKAGES) $(SLOW_PACKAGES)
 
 test-mutants: ## compile each deliberate bug in testdata/mutants.txt, and check that a test catches it
-	@$(REPORT) $(TEST_FLAGS) -timeout 2h -count=1 -run '^TestMutants$$' ./dag ./internal/flow -mutants.compile
+	@$(REPORT) $(TEST_FLAGS) -timeout 2h -count=1 -run '^TestMutants$$' ./dag ./internal/flow ./raftsched/dispatch -mutants.compile
 
 test-packaging: ## test a release, the files in deploy/, and Heddle behind proxies
 	@HEDDLE_TEST=all $(REPORT) -C test $(TEST_FLAGS) ./packaging/...

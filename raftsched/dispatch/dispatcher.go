@@ -39,7 +39,6 @@ type Config struct {
 // Rates, closings and shares go by tick time, which the owner passes to Tick, and which never does.
 type Dispatcher struct {
 	config Config
-	fault  fault
 
 	now             int64 // the database's clock
 	tickTime        int64 // the true tick time lies between this and this plus tickUncertainty
@@ -119,16 +118,6 @@ type Dispatcher struct {
 	lastHoldID    HoldID
 }
 
-// fault switches a rule off, to show that the tests notice.
-type fault uint8
-
-const (
-	faultNone            fault = iota
-	faultNoTombstones          // ends are not remembered
-	faultNoReleasedHolds       // a released hold does not apply to older reads
-	faultNoSweeps              // streams are not swept; scans go on
-)
-
 // New returns an empty dispatcher.
 func New(c Config) *Dispatcher {
 	setDefault(&c.Window, 2_000)
@@ -156,7 +145,6 @@ func (d *Dispatcher) Reset() {
 	lastMark, lastHoldID := d.marks.last, d.lastHoldID
 	*d = Dispatcher{
 		config:            d.config,
-		fault:             d.fault,
 		waitingByWorkflow: map[uid.Workflow]*workflowJobs{},
 		routes:            map[int32]*route{},
 		queues:            map[string]*queue{},

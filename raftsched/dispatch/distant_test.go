@@ -125,7 +125,7 @@ func TestHintedJobsOfADistantStreamNeedNoSweep(t *testing.T) {
 	for name, dueIn := range map[string]int64{"beyond the horizon": 600 * second, "backdated": -600 * second} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, Config{})
-			r.d.fault = faultNoSweeps
+			r.dropsSweeps = true
 			r.d.SetSweepsAreSlow(true)
 			r.ready(r.row(1, -threeDays))
 			r.wait(1, 1)

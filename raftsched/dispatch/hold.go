@@ -91,9 +91,6 @@ func (d *Dispatcher) ReleaseHold(id HoldID) {
 	delete(d.holds, id)
 	h.released = true
 	h.releasedAt = d.marks.last
-	if d.fault == faultNoReleasedHolds {
-		h.releasedAt = 0
-	}
 	d.releasedHolds.push(h)
 	d.rereadSkipped(h.suspension)
 	d.forgetBeforeOldestMark()

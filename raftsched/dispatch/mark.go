@@ -100,7 +100,7 @@ func (d *Dispatcher) needsTombstone(e *indexEntry) bool {
 // recordEnd updates the index after a turn of a job has ended, and leaves a tombstone if a mark is open.
 // old is the job's entry so far. remaining is the job that stays in the index, or nil.
 func (d *Dispatcher) recordEnd(id uid.Job, old indexEntry, remaining *job, turn int32) {
-	if d.marks.numOpen == 0 || d.fault == faultNoTombstones {
+	if d.marks.numOpen == 0 {
 		if remaining == nil {
 			d.jobIndex.Delete(id)
 		} else {

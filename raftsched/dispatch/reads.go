@@ -74,9 +74,7 @@ func (d *Dispatcher) Wants(now int64) Wants {
 	if !d.scan.inFlight && isDue(now, d.scan.due, d.config.ScanEvery) {
 		w.Scan = d.beginScan()
 	}
-	if d.fault != faultNoSweeps {
-		w.Sweeps = d.beginDistantSweeps(d.beginSweeps())
-	}
+	w.Sweeps = d.beginDistantSweeps(d.beginSweeps())
 	return w
 }
 

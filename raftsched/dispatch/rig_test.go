@@ -11,6 +11,8 @@ import (
 type rig struct {
 	*world
 	t *testing.T
+	// If dropsSweeps is set, serve never performs the sweeps that the dispatcher asks for.
+	dropsSweeps bool
 }
 
 const second = int64(1_000_000)
@@ -64,6 +66,9 @@ func (r *rig) ready(rows ...Row) {
 // answer reads what is wanted once, and says what it was.
 func (r *rig) serve() Wants {
 	w := r.d.Wants(r.now)
+	if r.dropsSweeps {
+		w.Sweeps = nil
+	}
 	for _, loads := range [][]Load{w.Loads, w.Sweeps} {
 		if len(loads) > 0 {
 			m := r.d.BeginMark()

@@ -6,6 +6,7 @@ import (
 
 	"pgregory.net/rapid"
 
+	"github.com/heddle-io/heddle/internal/test/mutants"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 
@@ -44,34 +45,29 @@ func TestNothingIsRunTwiceOrLost(t *testing.T) {
 	}
 }
 
-func history(seed uint64, steps int, f fault) error {
+func history(seed uint64, steps int) error {
 	r := rand.New(rand.NewPCG(seed, 1))
 	choose := func(n int, _ string) int { return r.IntN(n) }
 	w := newWorld(choose, smallConfig(choose))
-	w.d.fault = f
 	return w.live(steps)
 }
 
 func TestLongHistories(t *testing.T) {
 	for seed := range rounds.Of[uint64](2, 40) {
-		if err := history(seed, 3_000, faultNone); err != nil {
+		if err := history(seed, 3_000); err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 	}
 }
 
-// Each rule, switched off, is noticed by the histories.
-func TestFaultsAreNoticed(t *testing.T) {
-	rounds.Long(t)
-	for f, name := range map[fault]string{faultNoTombstones: "marks", faultNoSweeps: "sweeps", faultNoReleasedHolds: "holds"} {
-		t.Run(name, func(t *testing.T) {
-			for seed := range uint64(300) {
-				if err := history(seed, 400, f); err != nil {
-					t.Logf("seed %d: %v", seed, err)
-					return
-				}
-			}
-			t.Fatal("300 histories noticed nothing")
-		})
+// Many short histories catch the mutants in testdata/mutants.txt.
+func TestShortHistories(t *testing.T) {
+	for seed := range rounds.Of[uint64](30, 300) {
+		if err := history(seed, 400); err != nil {
+			t.Fatalf("seed %d: %v", seed, err)
+		}
 	}
 }
+
+// TestMutants checks the deliberate bugs in testdata/mutants.txt. "make test-mutants" also compiles and runs them.
+func TestMutants(t *testing.T) { mutants.Check(t, "../..") }
