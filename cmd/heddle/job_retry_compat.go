@@ -104,15 +104,23 @@ func (r *retryChange) exceptJobs(ctx context.Context, pl *changePlan, jobs map[s
 	return nil
 }
 
-// findMailsInDoubt returns the IDs of the emails that may have been delivered: the smtp jobs that the delivery report
-// lists as in doubt, and jobs of any kind whose error says so.
+// isInDoubt reports whether a job's email may have been delivered. That holds for the smtp jobs that the delivery report
+// lists as in doubt, and for jobs of any kind whose error says so.
+func (r *retryChange) isInDoubt(ctx context.Context, j *heddlev1.Job) (bool, error) {
+	if doubt := errtext.MayHaveBeenDelivered(j); doubt || j.GetKind() != "smtp" {
+		return doubt, nil
+	}
+	return account.InDoubt(ctx, r.e.Jobs, j)
+}
+
+// findMailsInDoubt returns the IDs of the selected emails that may have been delivered.
 func (r *retryChange) findMailsInDoubt(ctx context.Context, pl *changePlan) (map[string]bool, error) {
 	found := map[string]bool{}
-	noteIfInDoubt := func(j *heddlev1.Job) (err error) {
-		doubt := found[j.GetId()] || errtext.MayHaveBeenDelivered(j)
-		if !doubt && j.GetKind() == "smtp" {
-			doubt, err = account.InDoubt(ctx, r.e.Jobs, j)
+	noteIfInDoubt := func(j *heddlev1.Job) error {
+		if found[j.GetId()] {
+			return nil
 		}
+		doubt, err := r.isInDoubt(ctx, j)
 		if doubt {
 			found[j.GetId()] = true
 		}

@@ -29,7 +29,15 @@ func (r *retryChange) cancelledRows(ctx context.Context, pl *changePlan) (rows r
 				return err
 			}
 			row, isRow := workfile.RowOf(j.GetOptions().GetHeaders())
-			if isRow && !j.GetLeftOut() && !seen[j.GetId()] {
+			isSent := isRow && !j.GetLeftOut() && !seen[j.GetId()]
+			if isSent && r.skipDelivered {
+				inDoubt, err := r.isInDoubt(ctx, j)
+				if err != nil {
+					return err
+				}
+				isSent = !inDoubt
+			}
+			if isSent {
 				rows.add(row, true)
 			}
 			seen[j.GetId()] = true
