@@ -11,12 +11,17 @@ import (
 // LastRelease is the commit of the newest release, from which a cluster must be able to upgrade.
 const LastRelease = "655364e6"
 
+// HasCommit reports whether the git history of the checkout contains a commit.
+func HasCommit(commit string) bool {
+	return exec.Command("git", "-C", Path("."), "cat-file", "-e", commit+"^{commit}").Run() == nil
+}
+
 // Release builds the programs "engine" and "worker" of an earlier commit, and returns their directory. The engine reports the
 // commit as its version, and the worker plays the parts of package rig. If the checkout lacks the commit, Release skips the test.
 func Release(t testing.TB, commit string) string {
 	t.Helper()
 	rounds.Usual(t)
-	if exec.Command("git", "-C", Path("."), "cat-file", "-e", commit+"^{commit}").Run() != nil {
+	if !HasCommit(commit) {
 		// A shallow clone or a source archive cannot build the release, and testing the current code against itself would
 		// prove nothing. testreport names the skipped test in its summary.
 		t.Skipf("missing tool: the git history with commit %s", commit)

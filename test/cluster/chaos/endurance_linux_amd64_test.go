@@ -58,6 +58,8 @@ func TestEndurance(t *testing.T) {
 	lasting := time.Duration(*minutes * float64(time.Minute))
 	if lasting == 0 {
 		rounds.Long(t)
+	} else if !harness.HasCommit(*oldCommit) { // a run that was asked for must not pass by being skipped
+		t.Fatalf("the git history has no commit %q; correct FROM, or run git fetch --unshallow", *oldCommit)
 	}
 	e := newEndurance(t, lasting)
 	shop := e.openShop(t, 1)
