@@ -179,6 +179,25 @@ func TestAnyNodeTakesAnyCall(t *testing.T) {
 	}
 }
 
+// Plans and graphs depend on the release, so they must come from the engine that carries out commands and sends live counts.
+func TestViewsComeFromALeaderOfAnotherRelease(t *testing.T) {
+	follower, leader := pair(t, nil)
+	follower.set(LeaderLocation{API: leader.URL, RunsOtherRelease: true})
+	c := dial(t, follower.URL)
+	callWorkflows(t, c)
+	callOthers(t, c)
+	for path := range follower.seen {
+		if _, forwarded := leader.seen[path]; forwarded != (methods[path].servedBy != anyNode) {
+			t.Errorf("%s: forwarded is %t", path, forwarded)
+		}
+	}
+
+	follower.set(LeaderLocation{API: "http://127.0.0.1:1", RunsOtherRelease: true})
+	if _, err := c.workflows.Graph(t.Context(), connect.NewRequest(&heddlev1.GraphRequest{WorkflowId: theID.String()})); err != nil {
+		t.Errorf("the follower should answer if the leader is unreachable: %v", err)
+	}
+}
+
 func TestAnswersSayWhereTheLeaderIs(t *testing.T) {
 	for name, opts := range protocols {
 		t.Run(name, func(t *testing.T) {

@@ -84,7 +84,7 @@ var methods = map[string]methodInfo{
 
 	rpc.BatchServiceListProcedure:     {forViewers, needsLeases, brief, namedRun, bySearch},
 	rpc.BatchServiceGetProcedure:      {forViewersAndSubmitters, needsLeases, brief, namedRun, byRun},
-	rpc.BatchServiceFailuresProcedure: {forViewers, anyNode, brief, namedRun, byRun},
+	rpc.BatchServiceFailuresProcedure: {forViewers, needsLeases, brief, namedRun, byRun}, // its cards must be those of Graph
 	rpc.BatchServiceForecastProcedure: {forViewers, preferLeader, brief, namedRun, byRun},
 
 	rpc.AuditServiceListProcedure: {forViewers, anyNode, brief, namedRun, unscopedOnly},

@@ -37,6 +37,8 @@ import (
 type Config struct {
 	// Node is the id of this node.
 	Node string
+	// Version is the version of this node.
+	Version string
 	// Peers are the host:port of the nodes that shall form the cluster.
 	Peers []string
 	// DataDir is where this node's part of the log is; Ephemeral nodes have none.

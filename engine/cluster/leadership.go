@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/heddle-io/heddle/engine/api"
+	"github.com/heddle-io/heddle/internal/release"
 )
 
 // leadership is what this node knows of who leads, in the form in which calls
@@ -68,6 +69,7 @@ func (l *leadership) look() {
 		p.Leads, p.Ready, leader.ID = true, true, own
 	case known && leader.ID != own:
 		p.API, p.InternalURL = leader.APIAddr, l.c.way(leader.ID, leader.APIAddr)
+		p.RunsOtherRelease = release.WithoutCommit(leader.Version) != release.WithoutCommit(l.c.cfg.Version)
 	default:
 		leader.ID = ""
 	}

@@ -31,7 +31,7 @@ const (
 	// AnyNode means that the engine that receives the call answers it.
 	AnyNode ServedBy = iota
 	// NeedsLeases means that the response shows which jobs are running. It counts as PreferLeader
-	// if only the leader knows the leases (see Routing), and as AnyNode otherwise.
+	// if only the leader knows the leases (see Routing) or if it runs another release, and as AnyNode otherwise.
 	NeedsLeases
 	// PreferLeader means that the leader gives the best response. If there is no leader, the
 	// engine that receives the call answers it.
@@ -111,7 +111,7 @@ func New(local http.Handler, config Config) *Handler {
 // ServeHTTP implements http.Handler.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	servedBy := h.config.ServedBy(r.URL.Path)
-	if servedBy == NeedsLeases && h.config.OnlyLeaderKnowsLeases {
+	if servedBy == NeedsLeases && h.leavesViewsToLeader() {
 		servedBy = PreferLeader
 	}
 	if servedBy == AnyNode || servedBy == NeedsLeases {
@@ -119,6 +119,13 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	h.serveByLeader(w, r, servedBy)
+}
+
+// leavesViewsToLeader reports whether the leader should answer the methods with NeedsLeases. During an upgrade it should,
+// because a plan must predict what the leader will do, and a graph must have the same cards as the leader's live counts.
+func (h *Handler) leavesViewsToLeader() bool {
+	leader, _ := h.config.Leadership.Leader()
+	return h.config.OnlyLeaderKnowsLeases || leader.RunsOtherRelease
 }
 
 // serveByLeader answers a call here if this engine leads, and forwards it if another one does.
@@ -157,7 +164,7 @@ func (h *Handler) serveByLeader(w http.ResponseWriter, r *http.Request, servedBy
 			if h.tryForward(w, r, body, servedBy, leader) {
 				return
 			}
-			if servedBy == PreferLeader && h.config.OnlyLeaderKnowsLeases {
+			if servedBy == PreferLeader && h.leavesViewsToLeader() {
 				r.Body = io.NopCloser(bytes.NewReader(body))
 				h.local.ServeHTTP(w, r)
 				return

@@ -27,6 +27,8 @@ type LeaderLocation struct {
 	InternalURL string
 	// Unreachable is true if another engine leads, but this one cannot reach it.
 	Unreachable bool
+	// RunsOtherRelease is true if another engine leads, and its release is not that of this one.
+	RunsOtherRelease bool
 	// Term ends when an engine other than the one at API has become the leader. It does not end
 	// while no leader is known, because the same one may come back.
 	Term context.Context

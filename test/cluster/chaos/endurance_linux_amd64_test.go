@@ -5,13 +5,18 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
 	"testing"
 	"time"
 
+	"connectrpc.com/connect"
+
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
+	"github.com/heddle-io/heddle/internal/protocol/header"
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
@@ -188,12 +193,24 @@ func (e *endurance) upgrade(lasting time.Duration) {
 	e.makeLeader(last)
 	e.replace(first)
 	lead(last)
+	e.awaitViewsForwarded(first, last, true)
 	lead(first)
 	e.replace(second)
 	lead(second)
+	e.awaitViewsForwarded(first, second, false)
 	lead(last)
 	e.replace(last)
 	e.veteran = first
+}
+
+// awaitViewsForwarded waits until a follower forwards its views exactly if want is true, as it must under a leader of another release.
+func (e *endurance) awaitViewsForwarded(follower, leader *rig.Node, want bool) {
+	e.makeLeader(leader) // a fault may have caused an election
+	client := heddlev1connect.NewWorkflowServiceClient(http.DefaultClient, "http://"+follower.Listen)
+	await.Until(e.t, fmt.Sprintf("%s forwards its views: %t", follower.ID, want), func() bool {
+		res, err := client.List(e.t.Context(), connect.NewRequest(&heddlev1.ListRequest{PageSize: 1}))
+		return err == nil && (res.Header().Get(header.Leader) != "") == want
+	})
 }
 
 // replace stops an engine in order, starts today's in its place, and waits until that has caught up.
