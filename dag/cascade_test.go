@@ -28,6 +28,20 @@ func TestCleanupWaitsForAJobThatAPendingSkipReleases(t *testing.T) {
 	}
 }
 
+// B has no cascade of its own, so only its counters show that the retry has stopped its skip.
+func TestWaiterIsExaminedWhenAPendingSkipIsStopped(t *testing.T) {
+	p := &flowCase{}
+	p.sim, p.ids = simulate(t, "a x B(m C(n o p))<a j<B:k t<x,j u!<t:a", 2)
+	for _, step := range []struct{ event, blocker string }{{"a-", ""}, {"x-", "B"}, {"r:a", "a"}} {
+		if err := p.play(step.event); err != nil { // unlike playOn, this leaves the steps pending
+			t.Fatal(err)
+		}
+		if got := p.sim.Blocker(p.id("u")); got != p.ids[step.blocker] {
+			t.Fatalf("after %s, the cleanup waits for node %d; want %q", step.event, got, step.blocker)
+		}
+	}
+}
+
 // The batch B is skipped again while the retry is still reopening its members. Reopening m would reopen O, z, and so B again.
 func TestPendingResetEndsIfItsBatchIsSkippedAgain(t *testing.T) {
 	p := &flowCase{}

@@ -30,7 +30,7 @@ func (r *retryChange) cancelledRows(ctx context.Context, pl *changePlan) (rows r
 			}
 			row, isRow := workfile.RowOf(j.GetOptions().GetHeaders())
 			isSent := isRow && !j.GetLeftOut() && !seen[j.GetId()]
-			if isSent && r.skipDelivered {
+			if isSent && r.skipDelivered && !r.downstream { // a downstream row is sent again even if it is in doubt
 				inDoubt, err := r.isInDoubt(ctx, j)
 				if err != nil {
 					return err

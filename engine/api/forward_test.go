@@ -21,6 +21,7 @@ import (
 	"github.com/heddle-io/heddle/engine/internal/forward"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/protocol/header"
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -190,6 +191,9 @@ func TestViewsComeFromALeaderOfAnotherRelease(t *testing.T) {
 		if _, forwarded := leader.seen[path]; forwarded != (methods[path].servedBy != anyNode) {
 			t.Errorf("%s: forwarded is %t", path, forwarded)
 		}
+	}
+	if methods[heddlev1connect.BatchServiceFailuresProcedure].servedBy != methods[heddlev1connect.WorkflowServiceGraphProcedure].servedBy {
+		t.Error("Failures takes the number of a card, so the same engine must answer it and Graph")
 	}
 
 	follower.set(LeaderLocation{API: "http://127.0.0.1:1", RunsOtherRelease: true})
