@@ -80,6 +80,7 @@ test-all: export HEDDLE_TOOLS := required
 test-all: ## run everything, with large rounds; fails if a tool is missing (".ci/run test-all" installs them)
 	$(MAKE) --keep-going FORCE=1 verify lint test-race test-large test-mutants test-typescript test-packaging test-libraries test-postgres cross-build
 
+test-large test-packaging: TEST_FLAGS += -timeout 2h
 test-large: node-modules ## run the package and system tests with large rounds: chaos, every page in each look, 100,000 jobs
 	@HEDDLE_TEST=all $(REPORT) $(SYSTEM_TESTS) -- -tags slow $(TEST_FLAGS) $(PACKAGES) $(SLOW_PACKAGES)
 

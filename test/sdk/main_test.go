@@ -13,6 +13,7 @@ import (
 	"github.com/heddle-io/heddle/internal/test/embedded"
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/logtest"
+	"github.com/heddle-io/heddle/internal/test/rounds"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/test/harness"
 )
@@ -96,7 +97,7 @@ func openWith(t *testing.T, change func(*engine.Config)) *place {
 func (p *place) connect(url string) {
 	p.t.Helper()
 	p.addr = url
-	p.ctx, p.giveUp = context.WithTimeout(p.t.Context(), limit)
+	p.ctx, p.giveUp = context.WithTimeout(p.t.Context(), rounds.Of(limit, 10*limit)) // a large size has over ten times the work
 	p.t.Cleanup(p.giveUp)
 	// On a starved machine, an engine can take longer for a large graph than a client waits by default.
 	client, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{url}, RetryFor: limit, Logger: p.log.logger()})
