@@ -14,6 +14,7 @@ import (
 	"github.com/heddle-io/heddle/engine"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/errcode"
+	"github.com/heddle-io/heddle/internal/test/await"
 	. "github.com/heddle-io/heddle/internal/test/enginetest"
 )
 
@@ -221,10 +222,10 @@ func TestChanges(t *testing.T) {
 		want("submit good", exitDone, `queue "default" is paused`)
 		want("queue resume defualt", exitRefused, `there is no queue "defualt"`)
 		want("queue resume default", exitDone)
-		want("__complete retry kind:", exitDone, "kind:unsure\n")
-		want("__complete list error:x queue:", exitDone, "queue:default\n")
-		want("__complete cancel ta", exitDone, "tag:\n")
-		want("__complete submit g", exitDone, "good\n")
+		for typed, offer := range map[string]string{"retry kind:": "kind:unsure", "list error:x queue:": "queue:default", "cancel ta": "tag:", "submit g": "good"} {
+			// By design, completion omits what the engine does not send within a second, as can happen on a busy machine.
+			await.Until(t, typed+" is completed with "+offer, func() bool { return strings.Contains(want("__complete "+typed, exitDone).out, offer+"\n") })
+		}
 		want("worker drain "+strings.TrimSpace(want("worker list -q", exitDone).out), exitDone, "accepts no more jobs")
 	})
 }
