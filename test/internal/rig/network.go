@@ -22,6 +22,10 @@ type Network struct {
 	pids    map[int]string
 	changed chan struct{} // closed when a rule has changed
 	proxies []*Proxy
+
+	scanMu    sync.Mutex
+	scanStart time.Time         // when the last scan of the sockets started
+	owners    map[string]string // the result of that scan
 }
 
 // Link is the bytes that one process sends to another, whoever dialled.
@@ -94,11 +98,22 @@ func (n *Network) rule(from, to string) (r Rule, changed <-chan struct{}) {
 }
 
 // owner names the process at the other end of a connection to us; "": unknown.
+//
+// A scan takes longer the more sockets are open. With one scan per connection,
+// a burst of connections would delay them until their clients time out and
+// dial again. So one scan serves all connections accepted before it started.
 func (n *Network) owner(c *net.TCPConn) string {
-	n.mu.Lock()
-	pids := maps.Clone(n.pids)
-	n.mu.Unlock()
-	return pids[socketOwner(c.RemoteAddr().(*net.TCPAddr), c.LocalAddr().(*net.TCPAddr), pids)]
+	accepted := time.Now()
+	n.scanMu.Lock()
+	defer n.scanMu.Unlock()
+	if !n.scanStart.After(accepted) {
+		n.scanStart = time.Now()
+		n.mu.Lock()
+		pids := maps.Clone(n.pids)
+		n.mu.Unlock()
+		n.owners = socketOwners(pids)
+	}
+	return n.owners[socketKey(c.RemoteAddr().(*net.TCPAddr), c.LocalAddr().(*net.TCPAddr))]
 }
 
 // Close closes all proxies.

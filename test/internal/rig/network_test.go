@@ -200,3 +200,32 @@ func TestDelay(t *testing.T) {
 		t.Errorf("there and back took %v, %v", time.Since(begun), err)
 	}
 }
+
+// The proxy knows the owner of each of many connections that arrive at once.
+func TestOwnersOfABurst(t *testing.T) {
+	if !CanTellLinks {
+		t.Skip("this system does not report the owner of a connection")
+	}
+	n := NewNetwork()
+	defer n.Close()
+	p, err := n.Proxy("a", echo(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	callers := make([]*caller, 1000)
+	for i := range callers {
+		callers[i] = call(t, p.Addr())
+	}
+	for i, c := range callers {
+		if got, err := c.says("hello", long); got != "hello\n" {
+			t.Fatalf("connection %d: %q, %v", i, got, err)
+		}
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for c := range p.conns {
+		if c.from != "here" {
+			t.Errorf("the owner of %v is %q, want here", c.near.RemoteAddr(), c.from)
+		}
+	}
+}

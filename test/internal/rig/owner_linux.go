@@ -1,7 +1,6 @@
 package rig
 
 import (
-	"bufio"
 	"fmt"
 	"net"
 	"os"
@@ -14,51 +13,41 @@ import (
 // can be cut.
 const CanTellLinks = true
 
-// socketOwner gives the process, of those in pids, whose socket is at near and
-// connected to far; 0: none.
-func socketOwner(near, far *net.TCPAddr, pids map[int]string) int {
-	inode := socketInode(near, far)
-	if inode == "" {
-		return 0
-	}
-	want := "socket:[" + inode + "]"
-	for pid := range pids {
+// socketOwners returns the name of the process that owns each TCP socket of
+// the processes in pids. The keys are those of socketKey.
+func socketOwners(pids map[int]string) map[string]string {
+	files := make(map[string]string) // the target of a descriptor's link, and its process
+	for pid, name := range pids {
 		dir := filepath.Join("/proc", strconv.Itoa(pid), "fd")
-		files, err := os.ReadDir(dir)
-		if err != nil {
-			continue // it has ended
-		}
-		for _, f := range files {
-			if name, err := os.Readlink(filepath.Join(dir, f.Name())); err == nil && name == want {
-				return pid
+		descriptors, _ := os.ReadDir(dir) // a process that has ended has none
+		for _, d := range descriptors {
+			if target, err := os.Readlink(filepath.Join(dir, d.Name())); err == nil {
+				files[target] = name
 			}
 		}
 	}
-	return 0
-}
-
-// socketInode finds a connected TCP socket in the kernel's table.
-func socketInode(near, far *net.TCPAddr) string {
-	f, err := os.Open("/proc/net/tcp")
+	table, err := os.ReadFile("/proc/net/tcp")
 	if err != nil {
-		return ""
+		return nil
 	}
-	defer f.Close()
-	local, remote := hexAddr(near), hexAddr(far)
-	for lines := bufio.NewScanner(f); lines.Scan(); {
+	owners := make(map[string]string)
+	for line := range strings.Lines(string(table)) {
 		// sl, local, remote, state, queues, timer, retransmits, uid, timeout, inode
-		if !strings.Contains(lines.Text(), local) {
-			continue
-		}
-		field := strings.Fields(lines.Text())
-		if len(field) > 9 && field[1] == local && field[2] == remote {
-			return field[9]
+		if field := strings.Fields(line); len(field) > 9 {
+			if name, ok := files["socket:["+field[9]+"]"]; ok {
+				owners[field[1]+" "+field[2]] = name
+			}
 		}
 	}
-	return ""
+	return owners
 }
 
-// hexAddr writes an IPv4 address as that table does.
+// socketKey identifies the socket at local that is connected to remote.
+func socketKey(local, remote *net.TCPAddr) string {
+	return hexAddr(local) + " " + hexAddr(remote)
+}
+
+// hexAddr writes an IPv4 address as /proc/net/tcp does.
 func hexAddr(a *net.TCPAddr) string {
 	ip := a.IP.To4()
 	return fmt.Sprintf("%02X%02X%02X%02X:%04X", ip[3], ip[2], ip[1], ip[0], a.Port)

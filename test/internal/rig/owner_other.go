@@ -8,4 +8,6 @@ import "net"
 // to a process can be cut, not those from it.
 const CanTellLinks = false
 
-func socketOwner(_, _ *net.TCPAddr, _ map[int]string) int { return 0 }
+func socketOwners(map[int]string) map[string]string { return nil }
+
+func socketKey(_, _ *net.TCPAddr) string { return "" }
