@@ -6,17 +6,31 @@ import (
 	"github.com/heddle-io/heddle/dag"
 )
 
-// The skip of B reaches m first, which skips t and so makes the cleanup u ready. Only a later step releases j, upstream of t.
-func TestCleanupWaitsForAJobThatAPendingSkipReleases(t *testing.T) {
-	for _, graph := range []string{
-		"a B(m n o)<a j<o:k t<m,j u!<t:a",
-		"a B(m C(n o p))<a j<B:k t<m,j u!<t:a",
-		"a B(m C(D(n o p)))<a j<C:k t<m,j u!<t:a",
+// The cleanup u becomes ready early in a skip, cancel or stop, because t ends. Only a later step releases j, upstream of t.
+func TestCleanupWaitsForAJobThatALaterStepReleases(t *testing.T) {
+	for _, c := range []struct{ graph, events string }{
+		{"a B(m n o)<a j<o:k t<m,j u!<t:a", "a-"},
+		{"a B(m C(n o p))<a j<B:k t<m,j u!<t:a", "a-"},
+		{"a B(m C(D(n o p)))<a j<C:k t<m,j u!<t:a", "a-"},
+		{"a O(B(m C(n o p))<a) j<O:a t<m,j u!<t:a", "a-"},
+		{"w? O(B(m C(n o p))<w) j<O:a t<m,j u!<t:a", "c:B"},
+		{"B(m n o?) j<o:a t<m,j u!<t:a", "c:B"},
+		{"B(m n o?) j<o:a t<m,j u!<t:a", "C:B"},
+		{"w? B(m n o<w) j<o:a t<m,j u!<t:a", "c:B"},
+		{"w? B(m n o)<w j<o:a t<m,j u!<t:a", "c:B"},
+		{"w? B(m C(D(n o p)<w)) j<o:a t<m,j u!<t:a", "c:B"},
+		{"w? B(m C(D(n o p)))<w j<C:a t<m,j u!<t:a", "c:B"},
+		{"w? B&(f o<w) j<o:a t<f,j u!<t:a", "f-"},
+		{"w? O(B&(f o<w)) j<O:a t<f,j u!<t:a", "f-"},
+		{"w? B&(f m n o<w) j<o:a t<m,j u!<t:a", "f-"},
+		{"w? B&(f m n C(o)<w) j<o:a t<m,j u!<t:a", "f-"},
+		{"m t<m,j n o? j!<o:a u!<t:a", "c:wf"},
+		{"m t<m,j u!<t:a n O(o? j!<o:a)", "c:wf"},
 	} {
-		t.Run(graph, func(t *testing.T) {
+		t.Run(c.graph+" "+c.events, func(t *testing.T) {
 			p := &flowCase{}
-			p.sim, p.ids = simulate(t, graph, 2)
-			p.playOn(t, "a-")
+			p.sim, p.ids = simulate(t, c.graph, 2)
+			p.playOn(t, c.events)
 			if u := p.sim.Node(p.id("u")); !u.AwaitsUpstream || p.sim.Blocker(u.ID) != p.id("j") {
 				t.Fatalf("the cleanup should wait for j: %+v", u)
 			}
@@ -25,6 +39,16 @@ func TestCleanupWaitsForAJobThatAPendingSkipReleases(t *testing.T) {
 				t.Errorf("the cleanup should be ready: %+v", u)
 			}
 		})
+	}
+}
+
+// The root cannot be a blocker, so the cleanup u waits for O, which the cancel has yet to reach. Afterwards, O only waits for a signal.
+func TestCleanupStopsWaitingWhenTheCancelOfARunHasArrived(t *testing.T) {
+	p := &flowCase{}
+	p.sim, p.ids = simulate(t, "t<O u!<t:a n O(o w!?)", 2)
+	p.playOn(t, "c:wf")
+	if u := p.sim.Node(p.id("u")); u.State != dag.Released || u.Queued {
+		t.Errorf("the cleanup should be ready: %+v", u)
 	}
 }
 
