@@ -24,8 +24,7 @@ func TestCleanupWaitsForAJobThatALaterStepReleases(t *testing.T) {
 		{"w? O(B&(f o<w)) j<O:a t<f,j u!<t:a", "f-"},
 		{"w? B&(f m n o<w) j<o:a t<m,j u!<t:a", "f-"},
 		{"w? B&(f m n C(o)<w) j<o:a t<m,j u!<t:a", "f-"},
-		{"m t<m,j n o? j!<o:a u!<t:a", "c:wf"},
-		{"m t<m,j u!<t:a n O(o? j!<o:a)", "c:wf"},
+		{"B(m t<m,j n o? j!<o:a u!<t:a)", "c:wf"},
 	} {
 		t.Run(c.graph+" "+c.events, func(t *testing.T) {
 			p := &flowCase{}
@@ -42,13 +41,17 @@ func TestCleanupWaitsForAJobThatALaterStepReleases(t *testing.T) {
 	}
 }
 
-// The root cannot be a blocker, so the cleanup u waits for O, which the cancel has yet to reach. Afterwards, O only waits for a signal.
-func TestCleanupStopsWaitingWhenTheCancelOfARunHasArrived(t *testing.T) {
+// B has no cascade of its own, so only its mark shows that the retry has stopped its cancel.
+func TestWaiterIsExaminedWhenAPendingCancelIsStopped(t *testing.T) {
 	p := &flowCase{}
-	p.sim, p.ids = simulate(t, "t<O u!<t:a n O(o w!?)", 2)
-	p.playOn(t, "c:wf")
-	if u := p.sim.Node(p.id("u")); u.State != dag.Released || u.Queued {
-		t.Errorf("the cleanup should be ready: %+v", u)
+	p.sim, p.ids = simulate(t, "w? x B(C(n o p))<w j<B:a t<x,j u!<t:a", 2)
+	for _, step := range []struct{ event, blocker string }{{"c:B", ""}, {"x-", "B"}, {"r:B", ""}} {
+		if err := p.play(step.event); err != nil { // unlike playOn, this leaves the steps pending
+			t.Fatal(err)
+		}
+		if got := p.sim.Blocker(p.id("u")); got != p.ids[step.blocker] {
+			t.Fatalf("after %s, the cleanup waits for node %d; want %q", step.event, got, step.blocker)
+		}
 	}
 }
 
