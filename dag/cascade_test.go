@@ -43,24 +43,24 @@ func TestCleanupWaitsForAJobThatALaterStepReleases(t *testing.T) {
 
 // B has no cascade of its own, so only its mark shows that the retry has stopped its cancel.
 func TestWaiterIsExaminedWhenAPendingCancelIsStopped(t *testing.T) {
-	p := &flowCase{}
-	p.sim, p.ids = simulate(t, "w? x B(C(n o p))<w j<B:a t<x,j u!<t:a", 2)
-	for _, step := range []struct{ event, blocker string }{{"c:B", ""}, {"x-", "B"}, {"r:B", ""}} {
-		if err := p.play(step.event); err != nil { // unlike playOn, this leaves the steps pending
-			t.Fatal(err)
-		}
-		if got := p.sim.Blocker(p.id("u")); got != p.ids[step.blocker] {
-			t.Fatalf("after %s, the cleanup waits for node %d; want %q", step.event, got, step.blocker)
-		}
-	}
+	expectBlockers(t, "w? x B(C(n o p))<w j<B:a t<x,j u!<t:a", []blockerAfter{{"c:B", ""}, {"x-", "B"}, {"r:B", ""}})
 }
 
 // B has no cascade of its own, so only its counters show that the retry has stopped its skip.
 func TestWaiterIsExaminedWhenAPendingSkipIsStopped(t *testing.T) {
+	expectBlockers(t, "a x B(m C(n o p))<a j<B:k t<x,j u!<t:a", []blockerAfter{{"a-", ""}, {"x-", "B"}, {"r:a", "a"}})
+}
+
+// blockerAfter names the node that the cleanup u waits for after an event, or none.
+type blockerAfter struct{ event, blocker string }
+
+// expectBlockers plays events and checks the blocker after each. Unlike playOn, it leaves the steps of cascades pending.
+func expectBlockers(t *testing.T, graph string, steps []blockerAfter) {
+	t.Helper()
 	p := &flowCase{}
-	p.sim, p.ids = simulate(t, "a x B(m C(n o p))<a j<B:k t<x,j u!<t:a", 2)
-	for _, step := range []struct{ event, blocker string }{{"a-", ""}, {"x-", "B"}, {"r:a", "a"}} {
-		if err := p.play(step.event); err != nil { // unlike playOn, this leaves the steps pending
+	p.sim, p.ids = simulate(t, graph, 2)
+	for _, step := range steps {
+		if err := p.play(step.event); err != nil {
 			t.Fatal(err)
 		}
 		if got := p.sim.Blocker(p.id("u")); got != p.ids[step.blocker] {
