@@ -192,6 +192,14 @@ var twiceOrderCases = []twiceCase{
 		tests := wf.Add(a.job("tests", thrice)).After(wf.Add(a.job("build", eagerly, "final")), wf.Add(a.job("rent", thrice, "fail", "ok")))
 		wf.Add(a.job("return", eagerly)).After(tests.On(heddle.Always)).Cleanup()
 	}, nil, "return"), "succeeded | build#1/3 rent#1/3 rent#2/3 return#1/3"},
+	{"a cleanup waits for a job that FailFast releases", graph(func(wf *heddle.Workflow, a *actor) {
+		b := wf.Batch("b", failsAtOnce)
+		build := b.Add(a.job("build", thrice, "final"))
+		probe := b.Add(a.job("probe", thrice)).After(b.Sleep(time.Hour))
+		rent := wf.Add(a.job("rent", thrice)).After(probe.On(heddle.Always))
+		tests := wf.Add(a.job("tests", thrice)).After(build, rent)
+		wf.Add(a.job("return", eagerly)).After(tests.On(heddle.Always)).Cleanup()
+	}, nil, "return", "rent"), "succeeded, succeeded | build#1/3 rent#1/3 return#1/3"},
 
 	{"FailFast spares a rollback and what it adds", graph(func(wf *heddle.Workflow, a *actor) {
 		b := wf.Batch("b", failsAtOnce)

@@ -204,7 +204,7 @@ func TestDelay(t *testing.T) {
 // The proxy knows the owner of each of many connections that arrive at once.
 func TestOwnersOfABurst(t *testing.T) {
 	if !CanTellLinks {
-		t.Skip("this system does not report the owner of a connection")
+		t.Skip("the owner of a connection is read from /proc, which only Linux has")
 	}
 	n := NewNetwork()
 	defer n.Close()
