@@ -13,6 +13,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -74,7 +75,7 @@ func open(ctx context.Context, dir string, discover bool) (c *cluster, err error
 		return c, err
 	}
 	for _, id := range []string{"node1", "node2", "node3"} {
-		addr, err := freeAddr()
+		addr, err := c.freeAddr()
 		if err != nil {
 			return c, err
 		}
@@ -208,11 +209,14 @@ func (c *cluster) close() error {
 	return errors.Join(errs...)
 }
 
-// freeAddr picks a loopback port below the ephemeral range, so that no outgoing connection takes the port while its
-// node is down.
-func freeAddr() (string, error) {
+// freeAddr picks a loopback port that no other node has. It is below the ephemeral range, so that no outgoing
+// connection takes the port while its node is down.
+func (c *cluster) freeAddr() (string, error) {
 	for range 100 {
 		addr := fmt.Sprintf("127.0.0.1:%d", 20_000+rand.IntN(10_000))
+		if slices.ContainsFunc(c.nodes, func(n *node) bool { return n.addr == addr }) {
+			continue
+		}
 		if l, err := net.Listen("tcp", addr); err == nil {
 			return addr, l.Close()
 		}

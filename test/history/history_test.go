@@ -79,6 +79,7 @@ func startClusterOf(t *testing.T, program string, size int) *rig.Cluster {
 	t.Setenv("GOGC", "400") // the engines have small heaps, and would spend much of their time on collections
 	// The long session TTL keeps leases alive on a busy machine.
 	cluster := &rig.Cluster{Dir: t.TempDir(), Postgres: pgtest.DSN(t), Net: rig.NewNetwork(), TTL: time.Minute, Direct: true, Migrate: true}
+	t.Cleanup(cluster.Net.Close)
 	if err := cluster.Found(size); err != nil {
 		t.Fatal(err)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/heddle-io/heddle/internal/postgres/pgembed"
+	"github.com/heddle-io/heddle/internal/test/porttest"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 )
 
@@ -184,12 +185,14 @@ func sharedDSN(t testing.TB) string {
 }
 
 // Server starts a server for this test alone, stopped at its end. With
-// durable it syncs its writes, as a server in production does.
+// durable it syncs its writes, as a server in production does. Its port stays
+// reserved while the server is down.
 func Server(t testing.TB, durable bool, settings map[string]string) *pgembed.Server {
 	t.Helper()
 	rounds.Usual(t)
 	dir := tempDir(t)
-	s, err := pgembed.Start(context.Background(), pgembed.Config{Dir: dir, Volatile: !durable, Cached: true, Settings: settings, Logger: quiet()})
+	config := pgembed.Config{Dir: dir, Port: porttest.Port(t), Volatile: !durable, Cached: true, Settings: settings, Logger: quiet()}
+	s, err := pgembed.Start(context.Background(), config)
 	if err != nil {
 		t.Fatal(err)
 	}

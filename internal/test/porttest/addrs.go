@@ -1,40 +1,57 @@
 package porttest
 
 import (
+	"errors"
+	"io"
 	"math/rand/v2"
 	"net"
 	"strconv"
 	"testing"
 )
 
-// Addrs picks loopback addresses that are the test's until it ends, also while
-// nobody listens there. Their ports are below those that systems give to
-// outgoing connections and to listeners that take any port.
-func Addrs(t testing.TB, n int) []string {
-	t.Helper()
-	var addrs []string
+// Reserve picks a free loopback port. No other call picks it until guard is
+// closed, in this process or another, even while nothing listens on the port.
+// It is below the ports that systems give to outgoing connections and to
+// listeners that take any port.
+func Reserve() (port int, guard io.Closer, err error) {
 	for range 1000 {
-		if len(addrs) == n {
-			return addrs
-		}
-		// The even port is given away. The odd one after it stays taken, which
-		// keeps other tests, in other processes too, from picking the pair.
-		port := 10_000 + 2*rand.IntN(5_000)
-		guard, err := net.Listen("tcp", loopback(port+1))
+		// The caller gets the even port. The guard listens on the odd one after it.
+		port = 10_000 + 2*rand.IntN(5_000)
+		guard, err = net.Listen("tcp", Loopback(port+1))
 		if err != nil {
 			continue
 		}
-		l, err := net.Listen("tcp", loopback(port))
+		probe, err := net.Listen("tcp", Loopback(port))
 		if err != nil {
 			guard.Close()
 			continue
 		}
-		l.Close()
-		t.Cleanup(func() { guard.Close() })
-		addrs = append(addrs, loopback(port))
+		probe.Close()
+		return port, guard, nil
 	}
-	t.Fatal("no free ports")
-	return nil
+	return 0, nil, errors.New("no free port between 10000 and 20000")
 }
 
-func loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }
+// Port reserves a port until the test ends.
+func Port(t testing.TB) int {
+	t.Helper()
+	port, guard, err := Reserve()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { guard.Close() })
+	return port
+}
+
+// Addrs reserves n loopback addresses until the test ends.
+func Addrs(t testing.TB, n int) []string {
+	t.Helper()
+	addrs := make([]string, n)
+	for i := range addrs {
+		addrs[i] = Loopback(Port(t))
+	}
+	return addrs
+}
+
+// Loopback returns the address of a port on 127.0.0.1.
+func Loopback(port int) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(port)) }

@@ -30,6 +30,7 @@ type largeCluster struct {
 func startLargeCluster(t *testing.T) *largeCluster {
 	dsn := enginetest.Database(t)
 	c := &largeCluster{t: t, Cluster: &rig.Cluster{Dir: t.TempDir(), Postgres: dsn, Net: rig.NewNetwork(), TTL: 10 * time.Second, Direct: true}}
+	t.Cleanup(c.Net.Close)
 	t.Cleanup(func() { c.ok(c.Close()) })
 	c.ok(c.Found(3))
 	_, err := c.StartAll(t.Context())

@@ -82,6 +82,7 @@ func startRepairCluster(t *testing.T, program string) *repairCluster {
 	c := &repairCluster{t: t, Cluster: &rig.Cluster{
 		Dir: t.TempDir(), Postgres: pgtest.DSN(t), Net: rig.NewNetwork(), TTL: 30 * time.Second, Direct: true, Migrate: true,
 	}}
+	t.Cleanup(c.Net.Close)
 	t.Cleanup(func() { c.ok(c.Close()) })
 	c.ok(c.Found(3))
 	c.startAll(program)

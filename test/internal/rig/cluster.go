@@ -4,11 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"net/http"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -73,7 +70,7 @@ func (n *Node) URL() string { return "http://" + n.address }
 func (c *Cluster) Found(nodes int) error {
 	c.http = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	for i := range nodes {
-		listen, err := FreeAddr()
+		listen, err := c.Net.reserveAddr()
 		if err != nil {
 			return err
 		}
@@ -294,17 +291,4 @@ func (c *Cluster) Close() error {
 		}
 	}
 	return errors.Join(errs...)
-}
-
-// FreeAddr picks a loopback address below the ports that systems give to
-// outgoing connections: nobody takes it while its process is down.
-func FreeAddr() (string, error) {
-	for range 100 {
-		addr := net.JoinHostPort("127.0.0.1", strconv.Itoa(20_000+rand.IntN(10_000)))
-		if l, err := net.Listen("tcp", addr); err == nil {
-			l.Close()
-			return addr, nil
-		}
-	}
-	return "", errors.New("no free port")
 }

@@ -9,6 +9,8 @@ import (
 	"os"
 	"sync"
 	"time"
+
+	"github.com/heddle-io/heddle/internal/test/porttest"
 )
 
 // Everyone stands for every process in the rules of a network.
@@ -22,6 +24,7 @@ type Network struct {
 	pids    map[int]string
 	changed chan struct{} // closed when a rule has changed
 	proxies []*Proxy
+	guards  []io.Closer // of the reserved ports
 
 	scanMu    sync.Mutex
 	scanStart time.Time         // when the last scan of the sockets started
@@ -116,14 +119,36 @@ func (n *Network) owner(c *net.TCPConn) string {
 	return n.owners[socketKey(c.RemoteAddr().(*net.TCPAddr), c.LocalAddr().(*net.TCPAddr))]
 }
 
-// Close closes all proxies.
+// reservePort picks a port for a process. Until Close, no other process of any
+// test gets that port, even before its owner starts and while it is down.
+func (n *Network) reservePort() (int, error) {
+	port, guard, err := porttest.Reserve()
+	if err != nil {
+		return 0, err
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.guards = append(n.guards, guard)
+	return port, nil
+}
+
+// reserveAddr is like reservePort, but returns the address.
+func (n *Network) reserveAddr() (string, error) {
+	port, err := n.reservePort()
+	return porttest.Loopback(port), err
+}
+
+// Close closes all proxies and releases the reserved ports.
 func (n *Network) Close() {
 	n.mu.Lock()
-	proxies := n.proxies
-	n.proxies = nil
+	proxies, guards := n.proxies, n.guards
+	n.proxies, n.guards = nil, nil
 	n.mu.Unlock()
 	for _, p := range proxies {
 		p.close()
+	}
+	for _, guard := range guards {
+		guard.Close()
 	}
 }
 

@@ -37,7 +37,11 @@ func StartPostgres(ctx context.Context, dir string, n *Network, standby bool) (p
 		return nil, fmt.Errorf("start postgres: %w", err)
 	}
 	p = &Postgres{dir: dir, net: n}
-	p.primary, err = pgembed.Start(ctx, p.config())
+	config, err := p.config()
+	if err != nil {
+		return nil, err
+	}
+	p.primary, err = pgembed.Start(ctx, config)
 	if err != nil {
 		return nil, err
 	}
@@ -54,21 +58,29 @@ func StartPostgres(ctx context.Context, dir string, n *Network, standby bool) (p
 	return p, nil
 }
 
-func (p *Postgres) config() pgembed.Config {
+func (p *Postgres) config() (pgembed.Config, error) {
+	port, err := p.net.reservePort()
+	if err != nil {
+		return pgembed.Config{}, err
+	}
 	p.made++
 	return pgembed.Config{
-		Dir: filepath.Join(p.dir, fmt.Sprintf("server%d", p.made)), Volatile: true, Cached: true, Logger: slog.New(slog.DiscardHandler),
+		Dir: filepath.Join(p.dir, fmt.Sprintf("server%d", p.made)), Port: port, Volatile: true, Cached: true, Logger: slog.New(slog.DiscardHandler),
 		Settings: map[string]string{
 			"synchronous_commit": "on", "full_page_writes": "on", "track_commit_timestamp": "on", "wal_level": "replica",
 			"wal_receiver_status_interval": "1s", "wal_sender_timeout": "5s", "wal_receiver_timeout": "5s", "wal_retrieve_retry_interval": "200ms",
 			"wal_keep_size": "256MB", "shared_buffers": "128MB",
 		},
-	}
+	}, nil
 }
 
 // AddStandby gives the primary a standby, and makes COMMITs wait for it.
 func (p *Postgres) AddStandby(ctx context.Context) error {
-	s, err := pgembed.Standby(ctx, p.config(), p.primary)
+	config, err := p.config()
+	if err != nil {
+		return err
+	}
+	s, err := pgembed.Standby(ctx, config, p.primary)
 	if err != nil {
 		return err
 	}

@@ -29,7 +29,7 @@ func (c *Cluster) leadReplicas(ctx context.Context) error {
 		return fmt.Errorf("lead replicas through proxies: %w", err)
 	}
 	for _, n := range c.Nodes {
-		n.members, err = FreeAddr()
+		n.members, err = c.Net.reserveAddr()
 		if err != nil {
 			return err
 		}
