@@ -92,7 +92,7 @@ func TestHealthWhilePostgresAils(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			primary := pgtest.Server(t, false, replicated)
-			second := standby(t, primary, 0)
+			second := standby(t, primary, porttest.Port(t))
 			both, err := url.Parse(primary.DSN())
 			if err != nil {
 				t.Fatal(err)
