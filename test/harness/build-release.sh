@@ -20,7 +20,7 @@ tar -xf source.tar
 # Up to release 0.6.0, pgembed was directly below internal.
 pgembed=$(find internal -type d -name pgembed)
 # The packages go below internal/test, where the old cmd/engine may import them.
-for source in internal/test/await test/internal/oracle test/internal/rig test/internal/wallclock; do
+for source in internal/test/await internal/test/porttest test/internal/oracle test/internal/rig test/internal/wallclock; do
 	package=internal/test/${source##*/}
 	rm -rf "$package"
 	mkdir "$package"
