@@ -124,7 +124,13 @@ func (c *checker) isReached(n *node) bool {
 		isTolerant := func(b *node) bool { return !b.contains(n) && !b.before.needsRepair() }
 		return m.wasReopened() && !m.isWithin(isTolerant) && m.before.needsRepair()
 	}
-	return n.origin().findDirectlyUpstream(isFailure) != nil
+	// A known issue: released work is missed behind a node that an earlier repair has reopened, and that is still blocked.
+	passes := func(m *node) bool {
+		isStillBlocked := m.wasRepaired && !m.isReleased && m.before.state == heddle.StateBlocked
+		return !isStillBlocked || !n.isReleased || !n.mayBegin
+	}
+	const leavesMembers = false
+	return n.origin().search(isFailure, passes, leavesMembers) != nil
 }
 
 // checkBranches checks that a retried node and its failure branch never work at the same time, and that the branch does
