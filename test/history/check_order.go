@@ -74,7 +74,7 @@ func (c *checker) mustWaitAgain(n *node) bool {
 	if slices.ContainsFunc(n.parents, (*node).wasReopened) && !n.isSatisfied(afterStep) {
 		return true
 	}
-	return c.isReached(n) || n.findDirectlyUpstream((*node).isRepeated) != nil
+	return c.isReached(n) || n.findDirectlyUpstream((*node).isRepeated) != nil && !n.isMissedByRepairOf((*node).isRepeated)
 }
 
 // isNamedThoughObsolete reports whether the step's command asks for a node whose conditions had already ceased to hold.

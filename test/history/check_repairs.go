@@ -124,13 +124,20 @@ func (c *checker) isReached(n *node) bool {
 		isTolerant := func(b *node) bool { return !b.contains(n) && !b.before.needsRepair() }
 		return m.wasReopened() && !m.isWithin(isTolerant) && m.before.needsRepair()
 	}
-	// A known issue: released work is missed behind a node that an earlier repair has reopened, and that is still blocked.
-	passes := func(m *node) bool {
-		isStillBlocked := m.wasRepaired && !m.isReleased && m.before.state == heddle.StateBlocked
-		return !isStillBlocked || !n.isReleased || !n.mayBegin
+	return n.origin().findDirectlyUpstream(isFailure) != nil && !n.isMissedByRepairOf(isFailure)
+}
+
+// isMissedByRepairOf describes a known issue. A repair misses a released node that may begin, if every path to it
+// leads through a node that an earlier repair has reopened, and that is still blocked. A job that has been running since
+// that earlier repair is not missed, because what it adds still waits.
+func (n *node) isMissedByRepairOf(isRepaired func(*node) bool) bool {
+	var leadsToRepair func(*node) bool
+	leadsToRepair = func(m *node) bool {
+		isStillAwaited := n.hasBegunWork() && slices.Contains(n.awaited, m)
+		hides := m.wasRepaired && !m.isReleased && m.before.state == heddle.StateBlocked && !isStillAwaited
+		return isRepaired(m) || slices.ContainsFunc(m.inner, leadsToRepair) || !hides && slices.ContainsFunc(m.parents, leadsToRepair)
 	}
-	const leavesMembers = false
-	return n.origin().search(isFailure, passes, leavesMembers) != nil
+	return n.isReleased && n.mayBegin && !slices.ContainsFunc(n.origin().parents, leadsToRepair)
 }
 
 // checkBranches checks that a retried node and its failure branch never work at the same time, and that the branch does
