@@ -127,9 +127,9 @@ func (c *checker) isReached(n *node) bool {
 	return n.origin().findDirectlyUpstream(isFailure) != nil && !n.isMissedByRepairOf(isFailure)
 }
 
-// isMissedByRepairOf describes a known issue. A repair misses a released node that may begin, if every path to it
-// leads through a node that an earlier repair has reopened, and that is still blocked. A job that has been running since
-// that earlier repair is not missed, because what it adds still waits.
+// isMissedByRepairOf describes a known issue. A repair misses a released node that may begin, if every path from the
+// repaired node leads through a node that an earlier repair has reopened, and that is still blocked. Work that has been
+// running since that earlier repair is not missed, because what it adds still waits.
 func (n *node) isMissedByRepairOf(isRepaired func(*node) bool) bool {
 	var leadsToRepair func(*node) bool
 	leadsToRepair = func(m *node) bool {
