@@ -19,7 +19,8 @@ var agingRows = []struct{ table, column, insert string }{
 	{"starts", "over_at", `(over_at, resource, per_us, runs) VALUES ($1, random()::text, 1, '{}')`},
 	{"unique_keys", "expires_at", `(expires_at, key, workflow_id, work) VALUES ($1, random()::text, gen_random_uuid(), '')`},
 	{"request_parts", "created_at", `(created_at, request, part, body) VALUES ($1, gen_random_uuid(), 0, '')`},
-	{"audit", "at", `(at, workflow_id, action) VALUES ($1, '00000000-0000-0000-0000-000000000000', 'pause')`},
+	// Deleting a row with most other actions copies it to audit_trail, where it would look like that table's own row.
+	{"audit", "at", `(at, workflow_id, action) VALUES ($1, '00000000-0000-0000-0000-000000000000', 'append')`},
 }
 
 // The clock of Postgres is wrong during a takeover and a retention pass, and is then corrected.
