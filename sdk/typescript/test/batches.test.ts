@@ -100,6 +100,19 @@ describe("an addition", () => {
     assert.ok(!proxy.requests.some(({ body }) => body.includes("x".repeat(100))));
   });
 
+  test("includes a continueWith that is called inside another", async (t) => {
+    const fill = Fill.handle((_, { job: { queue }, continueWith }) => {
+      continueWith((group) => {
+        group.add(Length.job("outer", { queue }));
+        continueWith((inner) => inner.add(Length.job("inner", { queue })));
+      });
+      return 0;
+    });
+    const { client, queue } = await startWorker(t, [fill, length]);
+    const run = await client.submit(Fill.job(undefined, { queue }));
+    assert.deepEqual([await run.wait(), (await run.status()).jobs.succeeded], ["succeeded", 3]);
+  });
+
   test("whose iterable or upload fails is tried again, and adds its jobs once", async (t) => {
     const fill = Fill.handle((_, { job: { attempt, queue }, continueWith }) => {
       function* jobs() {

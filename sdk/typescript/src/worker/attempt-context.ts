@@ -149,7 +149,12 @@ export class AttemptContext implements JobContext {
     if (!builds) return undefined;
     // buildGraph has to see the promise of an async function, in order to refuse it.
     const buildAll: Build = (group) => {
-      const promises = builds.map((build) => build(group)).filter((returned) => returned instanceof Promise);
+      const promises: Promise<unknown>[] = [];
+      // Unlike map, this loop also reaches the functions that a nested continueWith adds meanwhile.
+      for (const build of builds) {
+        const returned: unknown = build(group);
+        if (returned instanceof Promise) promises.push(returned);
+      }
       return promises.length > 0 && Promise.all(promises);
     };
     const iterableErrors = new Set<unknown>();
