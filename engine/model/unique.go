@@ -62,7 +62,7 @@ type WaitsError struct {
 }
 
 func (e *WaitsError) Error() string {
-	return fmt.Sprintf("%v: workflow %s has not started: it is waiting for the end of workflow %s, which holds the unique key %q", ErrRefused, e.ID, e.Holder, e.Key)
+	return fmt.Sprintf("%v: %s", ErrRefused, uniquekey.NotStarted(e.ID.String(), e.Holder.String(), e.Key))
 }
 
 func (e *WaitsError) Unwrap() error { return ErrRefused }

@@ -63,6 +63,9 @@ func (e *Engine) servePost(req *heddlev1.PostRequest) (*heddlev1.PostResponse, e
 	if err := flow.CheckMessageID(req.GetId()); err != nil {
 		return nil, fmt.Errorf("%w: %w", heddle.ErrInvalid, err)
 	}
+	if err := e.refuseIfQueued(req.GetWorkflowId()); err != nil {
+		return nil, err
+	}
 	m, started, err := e.postRequest(req)
 	if err != nil {
 		return nil, err
@@ -91,6 +94,9 @@ func waitsForReply(req *heddlev1.PostRequest) bool {
 type idleError struct{ error }
 
 func (e *Engine) servePublished(req *heddlev1.PublishedRequest) (*heddlev1.PublishedResponse, error) {
+	if err := e.refuseIfQueued(req.GetWorkflowId()); err != nil {
+		return nil, err
+	}
 	r, node, err := e.recipientOf(&heddlev1.PostRequest{WorkflowId: req.GetWorkflowId(), Path: req.GetPath()})
 	if err != nil {
 		return nil, err
@@ -100,9 +106,9 @@ func (e *Engine) servePublished(req *heddlev1.PublishedRequest) (*heddlev1.Publi
 }
 
 func (e *Engine) serveSignal(req *heddlev1.SignalRequest) (*heddlev1.SignalResponse, error) {
-	r := e.targetByID(req.GetWorkflowId())
-	if r == nil {
-		return nil, fmt.Errorf("%w: workflow %s", heddle.ErrNotFound, req.GetWorkflowId())
+	r, err := e.findRun(req.GetWorkflowId())
+	if err != nil {
+		return nil, err
 	}
 	id, err := r.resolve(dag.Root, req.GetPath())
 	if err != nil {

@@ -14,8 +14,11 @@ import (
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
-// findRun returns the run with an id, or the live run of its chain.
+// findRun returns the run with an id, or the live run of its chain. It refuses a queued run.
 func (e *Engine) findRun(id string) (*Run, error) {
+	if err := e.refuseIfQueued(id); err != nil {
+		return nil, err
+	}
 	if r := e.targetByID(id); r != nil {
 		return r, nil
 	}
@@ -47,9 +50,17 @@ func (e *Engine) findNode(req pathRequest) (*Run, dag.ID, error) {
 	return r, id, nil
 }
 
+// findNodeOrQueuedRun is like findNode, but also accepts a queued run if the request is about all of it.
+func (e *Engine) findNodeOrQueuedRun(req pathRequest) (*Run, dag.ID, error) {
+	if r := e.targetByID(req.GetWorkflowId()); r != nil && r.isQueued() && strings.Trim(req.GetPath(), "/") == "" {
+		return r, dag.Root, nil
+	}
+	return e.findNode(req)
+}
+
 // serveCancel is like Run.Cancel, but returns its errors instead of failing the test.
 func (e *Engine) serveCancel(req *heddlev1.CancelRequest) (*heddlev1.CancelResponse, error) {
-	r, id, err := e.findNode(req)
+	r, id, err := e.findNodeOrQueuedRun(req)
 	if err != nil {
 		return nil, err
 	}

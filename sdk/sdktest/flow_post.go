@@ -54,7 +54,7 @@ type messageKey struct {
 }
 
 // Post puts a message in a flow's mailbox, like [heddle.Signal.Post]. The flow receives the message during the next
-// Drain. The test fails immediately if the flow has finished or its mailbox is full.
+// Drain. The test fails immediately if the run is queued, the flow has finished, or its mailbox is full.
 //
 // If [heddle.PostOptions.Reply] is set, Post calls Drain and decodes the reply, and may return ErrRejected or
 // ErrNoResult. Any other error comes from middleware. If simulated time must pass before the flow replies, post the
@@ -72,6 +72,9 @@ func (r *Run) postValue(signal string, value any, opts []heddle.PostOptions) err
 		return err
 	}
 	defer e.lock()()
+	if err := e.refuseIfQueued(r.ID()); err != nil {
+		e.t.Fatalf("sdktest: post %s: %v", m.signal, err)
+	}
 	id := r.findFlow(o.Path)
 	if builtin.IsLockKind(r.jobs[id].spec.GetKind()) {
 		e.t.Fatalf("sdktest: post %s: %s", m.signal, builtin.PostToLockText)
@@ -100,7 +103,7 @@ func PostOrStart[T any](e *Engine, s heddle.Signal[T], job heddle.Job, value T, 
 func (e *Engine) postValueOrStart(signal string, job heddle.Job, value any, opts []heddle.PostOptions) (*Run, error) {
 	e.t.Helper()
 	m, o := e.compose(signal, value, opts)
-	start, _ := e.encode(job)
+	start := e.encode(job)
 	switch {
 	case start.GetFlow() == nil:
 		e.t.Fatalf("sdktest: post %s: the job is not a flow, so it has no mailbox; create it with FlowKind.Job", m.signal)

@@ -9,6 +9,9 @@ import (
 
 // serveNextPublished runs the jobs that Drain would run, until a flow's state is not the one that the caller has seen.
 func (e *Engine) serveNextPublished(req *heddlev1.ProgressServicePublishedRequest) (*heddlev1.ProgressServicePublishedResponse, error) {
+	if err := e.refuseIfQueued(req.GetWorkflowId()); err != nil {
+		return nil, err
+	}
 	for n := 0; ; n++ {
 		r, node, err := e.recipientOf(&heddlev1.PostRequest{WorkflowId: req.GetWorkflowId(), Path: req.GetPath()})
 		if err != nil {

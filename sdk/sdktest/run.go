@@ -410,6 +410,9 @@ func (r *Run) command(event dag.Event) error {
 	if event.Kind == dag.Cancel && r.isQueued() && (event.Node == dag.Root || r.lone) {
 		return r.cancelQueued()
 	}
+	if err := r.e.refuseIfQueued(r.ID()); err != nil {
+		return err
+	}
 	was, marks := slices.Clone(r.sim.Nodes()), r.marks()
 	event.Repair = event.Kind == dag.Retry && !event.Force
 	if event.Repair || event.Kind == dag.Rerun {

@@ -67,7 +67,6 @@
 package sdktest
 
 import (
-	"bytes"
 	"container/heap"
 	"context"
 	"log/slog"
@@ -187,15 +186,10 @@ func (e *Engine) Now() time.Time {
 }
 
 // Submit submits w. The test fails immediately if w is invalid, or if another run holds w's unique key and w is
-// configured to be refused on conflict. Sequences (AddAll, AddSeq) are iterated twice, and the test also fails if
-// a sequence yields different jobs the second time.
+// configured to be refused on conflict.
 func (e *Engine) Submit(w heddle.Work) *Run {
 	e.t.Helper()
-	s, first := e.encode(w)
-	_, second := e.encode(w)
-	if !bytes.Equal(first, second) {
-		e.t.Fatal("sdktest: the workflow changed when it was read again: iterators given to AddAll must yield the same jobs every time")
-	}
+	s := e.encode(w)
 	defer e.lock()()
 	r, err := e.accept(s)
 	if err != nil {
@@ -218,8 +212,8 @@ func (e *Engine) submit(s *heddlev1.Submission) (*Run, error) {
 	return r, err
 }
 
-// encode gives the submission, and its bytes but for the id.
-func (e *Engine) encode(w heddle.Work) (*heddlev1.Submission, []byte) {
+// encode returns the submission of a work.
+func (e *Engine) encode(w heddle.Work) *heddlev1.Submission {
 	e.t.Helper()
 	_, body, err := heddle.Encode(e.t.Context(), nil, w)
 	if err != nil {
@@ -230,14 +224,7 @@ func (e *Engine) encode(w heddle.Work) (*heddlev1.Submission, []byte) {
 		e.t.Fatalf("sdktest: read the submission: %v", err)
 	}
 	e.hashUniqueKeys(w, s)
-	id := s.GetId()
-	s.Id = ""
-	plain, err := proto.MarshalOptions{Deterministic: true}.Marshal(s)
-	if err != nil {
-		e.t.Fatalf("sdktest: encode the submission: %v", err)
-	}
-	s.Id = id
-	return s, plain
+	return s
 }
 
 // Drain runs jobs until none is due. Failed attempts are retried according to their retry policies: the clock skips

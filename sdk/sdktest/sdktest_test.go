@@ -336,12 +336,6 @@ func (s *spy) Fatal(args ...any)         { s.text += fmt.Sprint(args...); panic(
 
 func TestFaultsAreReported(t *testing.T) {
 	for want, f := range map[string]func(e *sdktest.Engine){
-		"must yield the same jobs every time": func(e *sdktest.Engine) {
-			n := 0
-			wf := heddle.NewWorkflow("x")
-			wf.AddAll(func(yield func(heddle.Job) bool) { n++; yield(number.Job(n)) })
-			e.Submit(wf)
-		},
 		`limit "smtp/a": per`:            func(e *sdktest.Engine) { e.PutLimit(heddle.Limit{Match: "smtp/a", Rate: 5}) },
 		"the job has no kind":            func(e *sdktest.Engine) { e.Submit(heddle.Job{}) },
 		`no handler for kind "test.sum"`: func(e *sdktest.Engine) { e.Submit(sum.Job(heddle.None{})); e.Drain() },

@@ -96,6 +96,9 @@ func (e *Engine) encodeApproval(q *heddlev1.Question, d *heddlev1.Decision) ([]b
 func (r *Run) signal(path string, s approval.Signal, want dag.Outcome) {
 	r.e.t.Helper()
 	id := r.find(path)
+	if err := r.e.refuseIfQueued(r.ID()); err != nil {
+		r.e.t.Fatalf("sdktest: %v", err)
+	}
 	if _, err := r.offer(id, s); err != nil {
 		r.e.t.Fatalf("sdktest: %v", err)
 	}

@@ -33,7 +33,7 @@ func (s *simServer) routeReads() {
 
 // wait runs the due jobs, unless the node has ended already. If it is still open then, wait returns the reason instead of blocking.
 func (s *simServer) wait(ctx context.Context, req *heddlev1.WaitRequest) (*heddlev1.WaitResponse, error) {
-	r, id, err := s.e.findNode(req)
+	r, id, err := s.e.findNodeOrQueuedRun(req)
 	if caller := s.callingAttempt(ctx); err == nil && caller != nil && caller.r.state == r.state {
 		if _, err := r.apply(dag.Event{Kind: dag.StopAwaiting, Node: caller.id, Members: []dag.ID{id}}); err != nil {
 			return nil, err
@@ -43,7 +43,7 @@ func (s *simServer) wait(ctx context.Context, req *heddlev1.WaitRequest) (*heddl
 		if err := s.drain(ctx); err != nil {
 			return nil, err
 		}
-		r, id, err = s.e.findNode(req)
+		r, id, err = s.e.findNodeOrQueuedRun(req)
 	}
 	if err != nil {
 		return nil, err

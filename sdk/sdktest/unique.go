@@ -2,6 +2,7 @@ package sdktest
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/heddle-io/heddle/dag"
@@ -83,7 +84,7 @@ func (e *Engine) holder(key string) *holder {
 // work that has the same unique key as the handler's own run starts after that run finishes.
 func (e *Engine) SubmitFrom(ctx context.Context, w heddle.Work) *Run {
 	e.t.Helper()
-	s, _ := e.encode(w)
+	s := e.encode(w)
 	if a := attempt.From(ctx); a != nil {
 		header.PutOrigin(s, a.WorkflowID())
 	}
@@ -125,6 +126,16 @@ func (h *holder) wait(r *Run) *Run {
 func (r *Run) isQueued() bool {
 	h := r.e.holders[r.unique.GetUnique()]
 	return h != nil && h.next != nil && h.next.state == r.state
+}
+
+// refuseIfQueued returns an engine's error for a request about a run that is waiting for its unique key.
+func (e *Engine) refuseIfQueued(id string) error {
+	r := e.targetByID(id)
+	if r == nil || !r.isQueued() {
+		return nil
+	}
+	key := r.unique.GetUnique()
+	return fmt.Errorf("%w: %s", heddle.ErrRefused, uniquekey.NotStarted(id, e.holders[key].run.ID(), key))
 }
 
 // cancelQueued cancels a run that is waiting for its unique key, including its cleanup jobs. Another run can then take its place.

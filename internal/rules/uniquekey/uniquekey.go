@@ -82,3 +82,8 @@ type Hold struct {
 func (h Hold) OutlastsRun(succeeded bool) bool {
 	return h.HasTimeLeft && (succeeded || !h.FreeOnFailure)
 }
+
+// NotStarted says that a run is queued behind the holder of its key.
+func NotStarted(queued, holder, key string) string {
+	return fmt.Sprintf("workflow %s has not started: it is waiting for the end of workflow %s, which holds the unique key %q", queued, holder, key)
+}
