@@ -1,6 +1,7 @@
 package heddle
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"hash/maphash"
@@ -28,6 +29,7 @@ const (
 
 // additionTarget is the workflow to which Then, AddNow or Append adds a graph.
 type additionTarget struct {
+	client *Client // for its logger; nil in a handler
 	codecs payload.Chain
 	// requireBatches returns an error that wraps ErrRefused if an engine is below ability.Batches. what names the work in it.
 	requireBatches func(what string) error
@@ -41,12 +43,16 @@ func newAddedGroup(headers map[string]string) *Group {
 }
 
 // buildAddition returns the result of encodeAddition for the nodes that fn adds to an empty group.
-func buildAddition(target additionTarget, fn func(g *Group)) (*heddlev1.Graph, error) {
+func buildAddition(ctx context.Context, target additionTarget, fn func(g *Group)) (*heddlev1.Graph, error) {
 	g, err := fillAddedGroup(fn)
 	if err != nil {
 		return nil, err
 	}
-	return g.encodeAddition(target)
+	graph, err := g.encodeAddition(ctx, target)
+	if err == nil {
+		g.builder.noteAccepted(ctx, target.client)
+	}
+	return graph, err
 }
 
 // fillAddedGroup returns a group with the nodes that fn adds.
@@ -61,9 +67,10 @@ func fillAddedGroup(fn func(g *Group)) (*Group, error) {
 
 // encodeAddition checks the group's graph, and returns the message that adds it to a workflow. If the graph is too
 // large for one message, its jobs without edges are uploaded first, and the message names their parts.
-// Each sequence is read once.
-func (g *Group) encodeAddition(target additionTarget) (*heddlev1.Graph, error) {
-	if err := errors.Join(g.builder.check(), checkHeaders(g.builder.headers)); err != nil {
+// Each sequence is read once, and the group accepts no more nodes.
+func (g *Group) encodeAddition(ctx context.Context, target additionTarget) (*heddlev1.Graph, error) {
+	g.builder.close(ctx, target.client)
+	if err := g.check(); err != nil {
 		return nil, invalid(err)
 	}
 	if g.builder.needsBatches() {
@@ -72,7 +79,7 @@ func (g *Group) encodeAddition(target additionTarget) (*heddlev1.Graph, error) {
 		}
 	}
 	a := &addition{target: target, graph: &heddlev1.Graph{}}
-	if err := g.encode(target.codecs, a.addChunk); err != nil {
+	if err := g.encode(ctx, target.codecs, a.addChunk); err != nil {
 		return nil, err
 	}
 	return a.graph, nil
@@ -80,6 +87,8 @@ func (g *Group) encodeAddition(target additionTarget) (*heddlev1.Graph, error) {
 
 // needsBatches is ability.NeedsBatches for all nodes of a graph under construction.
 func (b *builder) needsBatches() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
 	for _, n := range b.nodes {
 		if n.producer || n.batch.FailFast || n.batch.Concurrency != 0 {
 			return true
@@ -107,8 +116,7 @@ type addition struct {
 // addChunk takes the next chunk from Group.encode.
 func (a *addition) addChunk(chunk *heddlev1.Graph, last bool) error {
 	if a.uploadID == "" {
-		a.graph.Nodes = append(a.graph.Nodes, chunk.Nodes...)
-		a.graph.Edges = append(a.graph.Edges, chunk.Edges...)
+		appendChunk(a.graph, chunk)
 		a.wholeBytes += a.sentBytes(chunk, len(chunk.Nodes))
 		if a.staysWhole || a.wholeBytes <= maxWholeBytes {
 			return nil

@@ -32,7 +32,7 @@ func uploadRecorder(parts *[]*heddlev1.AppendPartRequest) additionTarget {
 
 func TestAnAdditionThatFitsIsSentWhole(t *testing.T) {
 	var parts []*heddlev1.AppendPartRequest
-	graph, err := buildAddition(uploadRecorder(&parts), func(g *Group) { addPadded(g, 140, 20_000) })
+	graph, err := buildAddition(t.Context(), uploadRecorder(&parts), func(g *Group) { addPadded(g, 140, 20_000) })
 	if err != nil || len(graph.GetNodes()) != 140 || graph.GetParts() != nil || len(parts) > 0 {
 		t.Errorf("%d nodes and %d parts, error %v", len(graph.GetNodes()), len(parts), err)
 	}
@@ -40,7 +40,7 @@ func TestAnAdditionThatFitsIsSentWhole(t *testing.T) {
 
 func TestALargeAdditionKeepsItsStructureAndUploadsItsPlainJobs(t *testing.T) {
 	var parts []*heddlev1.AppendPartRequest
-	graph, err := buildAddition(uploadRecorder(&parts), func(g *Group) {
+	graph, err := buildAddition(t.Context(), uploadRecorder(&parts), func(g *Group) {
 		addPadded(g, 25_000, 1)
 		b := g.Batch("b")
 		addPadded(&b.Group, 250, 20_000)
@@ -78,7 +78,7 @@ func TestALargeAdditionKeepsItsStructureAndUploadsItsPlainJobs(t *testing.T) {
 
 func TestALargeSequenceIsUploadedWhileItIsRead(t *testing.T) {
 	var parts []*heddlev1.AppendPartRequest
-	_, err := buildAddition(uploadRecorder(&parts), func(g *Group) {
+	_, err := buildAddition(t.Context(), uploadRecorder(&parts), func(g *Group) {
 		addPadded(g, 500, 20_000)
 		g.AddSeq(func(func(Job, error) bool) {
 			if len(parts) < 7 {

@@ -59,7 +59,7 @@ func BenchmarkEncode(b *testing.B) {
 		}
 	})
 	b.ReportAllocs()
-	err := wf.Group.encode(nil, func(chunk *heddlev1.Graph, _ bool) error {
+	err := wf.Group.encode(b.Context(), nil, func(chunk *heddlev1.Graph, _ bool) error {
 		_, err := proto.Marshal(chunk)
 		return err
 	})

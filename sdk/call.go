@@ -52,60 +52,89 @@ func call[T any](ctx context.Context, c *Client, op string, safety rpc.Safety, d
 
 // callAs is like call, but for a given caller.
 func callAs[T any](ctx context.Context, c *Client, who caller, op string, safety rpc.Safety, do func(ctx context.Context, e *rpc.Engine, try int) (T, error)) (T, error) {
-	var (
-		zero           T
-		backoff        = rpc.NewBackoff()
-		firstFailureAt time.Time
-	)
+	var zero T
 	if ctx == nil {
 		return zero, fmt.Errorf("%s: %w", op, invalid(errNoContext))
 	}
 	round.NoticeClientCall()
-	retryFor, classify := c.cfg.RetryFor, rpc.TimeoutAsUnavailable
-	if who == handlerCaller {
-		retryFor, classify = c.handlerRetryFor, rpc.AbandonedAsUnavailable
-	}
-	for try := 0; ; try++ {
+	retries := c.newRetrier(who, op, safety)
+	for {
 		e := c.engines.Current.Load()
-		v, err := do(ctx, e, try)
+		v, err := do(ctx, e, retries.failures)
 		if err == nil {
-			e.NoteReached()
-			c.outage.NoteResponse(e)
+			c.noteResponse(e)
 			return v, nil
 		}
-		if errors.Is(err, rpc.ErrResendInParts) {
-			continue // the next try goes in parts
-		}
-		if broken, ok := errors.AsType[afterProgressError](err); ok {
-			err = broken.error
-			firstFailureAt = time.Time{}
-			backoff.Reset()
-		}
-		err = e.WithAddress(classify(ctx, err))
-		if firstFailureAt.IsZero() {
-			firstFailureAt = time.Now()
-		}
-		failingFor := time.Since(firstFailureAt)
-		switch {
-		case ctx.Err() != nil && (rpc.CanRetry(err, safety) || !connect.IsWireError(err)):
-			return zero, c.http.ExplainIfNotStarted(callerr.ContextEnded(ctx, op, err))
-		case !rpc.CanRetry(err, safety) || retryFor < 0 || failingFor >= retryFor,
-			rpc.IsMisconfigured(err) && try+1 >= c.engines.Count(),
-			who == clientCaller && c.http.EngineHasStopped():
-			return zero, c.http.ExplainIfNotStarted(callerr.FromConnect(op, err))
-		}
-		c.switchEngine(e, err)
-		// The next engine is asked at once. A pause follows only when each has been asked, or if one is overloaded.
-		if (try+1)%c.engines.Count() == 0 || connect.CodeOf(err) == connect.CodeResourceExhausted {
-			pause := min(max(backoff.Next(), rpc.RetryAfter(err)), max(retryFor-failingFor, 0))
-			if failingFor+pause >= logOutageAfter {
-				c.outage.NoteFailure(e, err, pause)
-			}
-			if pace.Sleep(ctx, pause) != nil {
-				return zero, c.http.ExplainIfNotStarted(callerr.ContextEnded(ctx, op, err))
-			}
+		if err := retries.prepareRetry(ctx, e, err); err != nil {
+			return zero, err
 		}
 	}
+}
+
+// noteResponse records that a request to e has succeeded.
+func (c *Client) noteResponse(e *rpc.Engine) {
+	e.NoteReached()
+	c.outage.NoteResponse(e)
+}
+
+// retrier decides whether and when one request is repeated.
+type retrier struct {
+	client *Client
+	who    caller
+	op     string
+	safety rpc.Safety
+
+	failures       int
+	firstFailureAt time.Time
+	backoff        pace.Backoff
+}
+
+func (c *Client) newRetrier(who caller, op string, safety rpc.Safety) retrier {
+	return retrier{client: c, who: who, op: op, safety: safety, backoff: *rpc.NewBackoff()}
+}
+
+// prepareRetry handles the error of a try at e. If the request should be repeated, it chooses the next engine, waits if
+// necessary, and returns nil. Otherwise it returns the error for the caller.
+func (r *retrier) prepareRetry(ctx context.Context, e *rpc.Engine, err error) error {
+	c := r.client
+	r.failures++
+	if errors.Is(err, rpc.ErrResendInParts) {
+		return nil // the next try goes in parts
+	}
+	retryFor, classify := c.cfg.RetryFor, rpc.TimeoutAsUnavailable
+	if r.who == handlerCaller {
+		retryFor, classify = c.handlerRetryFor, rpc.AbandonedAsUnavailable
+	}
+	if broken, ok := errors.AsType[afterProgressError](err); ok {
+		err = broken.error
+		r.firstFailureAt = time.Time{}
+		r.backoff.Reset()
+	}
+	err = e.WithAddress(classify(ctx, err))
+	if r.firstFailureAt.IsZero() {
+		r.firstFailureAt = time.Now()
+	}
+	failingFor := time.Since(r.firstFailureAt)
+	switch {
+	case ctx.Err() != nil && (rpc.CanRetry(err, r.safety) || !connect.IsWireError(err)):
+		return c.http.ExplainIfNotStarted(callerr.ContextEnded(ctx, r.op, err))
+	case !rpc.CanRetry(err, r.safety) || retryFor < 0 || failingFor >= retryFor,
+		rpc.IsMisconfigured(err) && r.failures >= c.engines.Count(),
+		r.who == clientCaller && c.http.EngineHasStopped():
+		return c.http.ExplainIfNotStarted(callerr.FromConnect(r.op, err))
+	}
+	c.switchEngine(e, err)
+	// The next engine is asked at once. A pause follows only when each has been asked, or if one is overloaded.
+	if r.failures%c.engines.Count() == 0 || connect.CodeOf(err) == connect.CodeResourceExhausted {
+		pause := min(max(r.backoff.Next(), rpc.RetryAfter(err)), max(retryFor-failingFor, 0))
+		if failingFor+pause >= logOutageAfter {
+			c.outage.NoteFailure(e, err, pause)
+		}
+		if pace.Sleep(ctx, pause) != nil {
+			return c.http.ExplainIfNotStarted(callerr.ContextEnded(ctx, r.op, err))
+		}
+	}
+	return nil
 }
 
 // repeatableRemoval wraps a request that removes something, so that it can be repeated. If an earlier

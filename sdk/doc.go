@@ -184,6 +184,5 @@
 //
 // # Concurrency
 //
-// Everything in this package is safe for concurrent use unless documented otherwise. A Workflow, its batches and its
-// nodes must be used by only one goroutine until the workflow is submitted.
+// Everything in this package is safe for concurrent use unless documented otherwise. That includes a [Group].
 package heddle

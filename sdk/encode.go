@@ -52,6 +52,7 @@ func Encode(ctx context.Context, c *Client, w Work) (id string, body []byte, err
 	if err != nil {
 		return "", nil, fmt.Errorf("encode the work: %w", err)
 	}
+	noteWorkAccepted(ctx, c, w)
 	return s.GetId(), body, nil
 }
 
@@ -62,7 +63,7 @@ func newSubmissionWithGraph(ctx context.Context, c *Client, w Work, codecs paylo
 		return nil, err
 	}
 	if wf, ok := w.(*Workflow); ok {
-		graph, err := wf.Group.joinChunks(codecs)
+		graph, err := wf.Group.joinChunks(ctx, codecs)
 		if err != nil {
 			return nil, err
 		}
@@ -95,7 +96,7 @@ func newSubmission(ctx context.Context, c *Client, w Work, codecs payload.Chain)
 		if w == nil || w.builder == nil {
 			return nil, invalid(errors.New("workflow: empty; create it with NewWorkflow"))
 		}
-		if err := w.builder.check(); err != nil {
+		if err := w.Group.check(); err != nil {
 			return nil, invalid(err)
 		}
 		s.Name = w.name
@@ -133,7 +134,7 @@ func invalid(err error) error {
 	return fmt.Errorf("%w: %w", ErrInvalid, err)
 }
 
-// sequenceError is an error that a sequence of jobs has yielded. It comes from the user's
+// sequenceError says that a sequence of jobs has yielded an error, or may have been cut short. It comes from the user's
 // code, so no call is repeated for it, whatever it wraps.
 type sequenceError struct{ error }
 
@@ -169,28 +170,16 @@ func (j *Job) checkLone() error {
 // encode numbers the nodes in the group depth first, and passes the graph to emit
 // in chunks: first all nodes, then all edges. last is true for the last chunk.
 // The codecs hash the keys of EndedKey. The arguments are still plain.
-func (g *Group) encode(codecs payload.Chain, emit func(chunk *heddlev1.Graph, last bool) error) error {
-	e := &encoder{emit: emit, chunk: &heddlev1.Graph{}, numbers: make([]int32, len(g.builder.nodes)), sign: 1, headers: g.builder.headers, codecs: codecs}
+func (g *Group) encode(ctx context.Context, codecs payload.Chain, emit func(chunk *heddlev1.Graph, last bool) error) error {
+	e := &encoder{emit: emit, chunk: &heddlev1.Graph{}, sign: 1, headers: g.builder.headers, codecs: codecs}
 	if !g.isWorkflow {
 		e.sign = -1
 	}
 	if !g.builder.runAt.IsZero() {
 		e.runAt = timestamppb.New(g.builder.runAt)
 	}
-	if err := e.encodeGroup(g, 0); err != nil {
+	if err := g.builder.whileFrozen(func() error { return e.encodeGraph(ctx, g) }); err != nil {
 		return err
-	}
-	for _, n := range g.builder.nodes {
-		for _, p := range n.parents {
-			if p.node == nil {
-				continue // a parent from Existing is in the child's NodeSpec
-			}
-			edge := &heddlev1.Edge{Parent: e.numbers[p.node.index], Child: e.numbers[n.index], On: uint32(p.on)}
-			if err := e.reserve(edgeBytes); err != nil {
-				return err
-			}
-			e.chunk.Edges = append(e.chunk.Edges, edge)
-		}
 	}
 	return emit(e.chunk, true)
 }
@@ -229,41 +218,59 @@ func (e *encoder) reserve(bytes int) error {
 	return nil
 }
 
-// encodeGroup encodes the members of a group. container is the number of its batch, or 0 at the top.
-func (e *encoder) encodeGroup(g *Group, container int32) error {
-	var names map[string]struct{} // those of the jobs from sequences, which g.names does not have
-	for _, it := range g.items {
-		if it.node != nil {
-			if err := e.encodeNode(it.node, container); err != nil {
+// encodeGraph encodes the nodes and then the edges of the graph whose outermost group is g. It does not emit the last chunk.
+func (e *encoder) encodeGraph(ctx context.Context, g *Group) error {
+	e.numbers = make([]int32, len(g.builder.nodes))
+	if err := e.encodeGroup(ctx, g, 0); err != nil {
+		return err
+	}
+	for _, n := range g.builder.nodes {
+		for _, p := range n.parents {
+			if p.node == nil {
+				continue // a parent from Existing is in the child's NodeSpec
+			}
+			edge := &heddlev1.Edge{Parent: e.numbers[p.node.index], Child: e.numbers[n.index], On: uint32(p.on)}
+			if err := e.reserve(edgeBytes); err != nil {
 				return err
 			}
-			continue
+			e.chunk.Edges = append(e.chunk.Edges, edge)
 		}
-		position := 0
-		for job, err := range it.jobs {
-			position++
-			if err != nil {
-				return &sequenceError{fmt.Errorf("%s: job %d of a sequence: %w", g.location(), position, err)}
+	}
+	return nil
+}
+
+// encodeGroup encodes the members of a group. container is the number of its batch, or 0 at the top.
+func (e *encoder) encodeGroup(ctx context.Context, g *Group, container int32) error {
+	var names map[string]struct{} // those of the jobs from sequences, which g.names does not have
+	encodeJob := func(position int, job Job) error {
+		if err := e.checkSequenceJob(&job); err != nil {
+			return invalid(withLocation(fmt.Sprintf("%s: job %d of a sequence", g.location(), position), err))
+		}
+		name := job.opts.Name
+		if name != "" {
+			_, taken := g.names[name]
+			if _, isRepeated := names[name]; taken || isRepeated {
+				return invalid(fmt.Errorf("%s: two nodes are named %q; names must be unique within a batch", g.location(), name))
 			}
-			if err := e.checkSequenceJob(&job); err != nil {
-				return invalid(withLocation(fmt.Sprintf("%s: job %d of a sequence", g.location(), position), err))
+			if names == nil {
+				names = make(map[string]struct{})
 			}
-			name := job.opts.Name
-			if name != "" {
-				_, taken := g.names[name]
-				if _, isRepeated := names[name]; taken || isRepeated {
-					return invalid(fmt.Errorf("%s: two nodes are named %q; names must be unique within a batch", g.location(), name))
-				}
-				if names == nil {
-					names = make(map[string]struct{})
-				}
-				names[name] = struct{}{}
-			}
-			spec := &heddlev1.NodeSpec{Name: name, Container: container}
-			e.setWork(&job, spec)
-			if _, err := e.addNode(spec, e.jobSize(&job)); err != nil {
-				return err
-			}
+			names[name] = struct{}{}
+		}
+		spec := &heddlev1.NodeSpec{Name: name, Container: container}
+		e.setWork(&job, spec)
+		_, err := e.addNode(spec, e.jobSize(&job))
+		return err
+	}
+	for _, it := range g.items {
+		var err error
+		if it.node != nil {
+			err = e.encodeNode(ctx, it.node, container)
+		} else {
+			err = it.jobs.read(ctx, g.location, encodeJob)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil
@@ -337,7 +344,7 @@ func (e *encoder) jobSize(job *Job) int {
 }
 
 // encodeNode encodes a node and, if it is a batch, its members.
-func (e *encoder) encodeNode(n *Node, container int32) error {
+func (e *encoder) encodeNode(ctx context.Context, n *Node, container int32) error {
 	spec := &heddlev1.NodeSpec{
 		Name:      n.name,
 		Container: container,
@@ -373,7 +380,7 @@ func (e *encoder) encodeNode(n *Node, container int32) error {
 	}
 	e.numbers[n.index] = number
 	if n.members != nil {
-		return e.encodeGroup(n.members, number)
+		return e.encodeGroup(ctx, n.members, number)
 	}
 	return nil
 }
@@ -398,26 +405,22 @@ func outcomeList(set Outcome) []heddlev1.Outcome {
 	return list
 }
 
-// encodeWhole checks the group's graph, and returns it as one message.
-func (g *Group) encodeWhole(codecs payload.Chain) (*heddlev1.Graph, error) {
-	if err := errors.Join(g.builder.check(), checkHeaders(g.builder.headers)); err != nil {
-		return nil, invalid(err)
-	}
-	return g.joinChunks(codecs)
-}
-
 // joinChunks encodes the group's graph, and joins the chunks into one message.
-func (g *Group) joinChunks(codecs payload.Chain) (*heddlev1.Graph, error) {
+func (g *Group) joinChunks(ctx context.Context, codecs payload.Chain) (*heddlev1.Graph, error) {
 	graph := &heddlev1.Graph{}
-	err := g.encode(codecs, func(chunk *heddlev1.Graph, _ bool) error {
-		graph.Nodes = append(graph.Nodes, chunk.Nodes...)
-		graph.Edges = append(graph.Edges, chunk.Edges...)
+	err := g.encode(ctx, codecs, func(chunk *heddlev1.Graph, _ bool) error {
+		appendChunk(graph, chunk)
 		return nil
 	})
 	if err != nil {
 		return nil, err
 	}
 	return graph, nil
+}
+
+func appendChunk(graph, chunk *heddlev1.Graph) {
+	graph.Nodes = append(graph.Nodes, chunk.Nodes...)
+	graph.Edges = append(graph.Edges, chunk.Edges...)
 }
 
 // checkText returns an error for a text that is too long, or that protobuf or Postgres would refuse. what names it in the error.

@@ -68,6 +68,7 @@ func fillerOf(f *Flow, fill func(context.Context, *Group), opts []BatchOptions) 
 		batch := top.Batch(name, opts...)
 		batch.batchNode.cleanup = cleanup
 		fill(ctx, &batch.Group)
+		top.builder.close(ctx, nil)
 		if n := len(top.builder.nodes) - 1; n > flow.Calls {
 			return NoRetry(invalid(fmt.Errorf("the batch has %d nodes, but at most %d can be added individually; use AddAll or AddSeq for jobs that have no dependencies", n, flow.Calls)))
 		}
@@ -79,15 +80,26 @@ func fillerOf(f *Flow, fill func(context.Context, *Group), opts []BatchOptions) 
 			}
 			return add(graph, into)
 		}
-		return noRetryIfInvalid(encodeBatch(top, codecsFor(ctx, nil), checked))
+		err := top.builder.whileFrozen(func() error { return encodeBatch(ctx, top, codecsFor(ctx, nil), checked) })
+		if err != nil {
+			return noRetryIfInvalid(err)
+		}
+		if ctx.Err() != nil { // like an iterator, fill cannot say that it has stopped early
+			return cutShortError(ctx)
+		}
+		top.builder.noteAccepted(ctx, nil)
+		return nil
 	}
 }
 
 // encodeBatch passes the nodes in top to add, as round.Fill describes: first one graph with all nodes that were
 // added one by one, and then the jobs of each batch's sequences in parts.
-func encodeBatch(top *Group, codecs payload.Chain, add func(graph *heddlev1.Graph, into *int32) error) error {
+func encodeBatch(ctx context.Context, top *Group, codecs payload.Chain, add func(graph *heddlev1.Graph, into *int32) error) error {
+	if err := top.check(); err != nil {
+		return invalid(err)
+	}
 	sequences := detachSequences(top)
-	graph, err := top.encodeWhole(codecs)
+	graph, err := top.joinChunks(ctx, codecs)
 	if err != nil {
 		return err
 	}
@@ -102,7 +114,7 @@ func encodeBatch(top *Group, codecs payload.Chain, add func(graph *heddlev1.Grap
 			if item.node.members == nil {
 				continue
 			}
-			if err := encodeSequences(sequences[item.node], index, codecs, add); err != nil {
+			if err := encodeSequences(ctx, sequences[item.node], index, codecs, add); err != nil {
 				return err
 			}
 			if err := walk(item.node.members); err != nil {
@@ -138,7 +150,7 @@ func detachSequences(top *Group) map[*Node]*Group {
 }
 
 // encodeSequences passes the jobs of a group from detachSequences to add, in parts. into is the index of their batch.
-func encodeSequences(g *Group, into int32, codecs payload.Chain, add func(graph *heddlev1.Graph, into *int32) error) error {
+func encodeSequences(ctx context.Context, g *Group, into int32, codecs payload.Chain, add func(graph *heddlev1.Graph, into *int32) error) error {
 	e := &encoder{
 		emit:       func(chunk *heddlev1.Graph, _ bool) error { return add(chunk, &into) },
 		chunk:      &heddlev1.Graph{},
@@ -147,7 +159,7 @@ func encodeSequences(g *Group, into int32, codecs payload.Chain, add func(graph 
 		headers:    g.builder.headers,
 		codecs:     codecs,
 	}
-	if err := e.encodeGroup(g, 0); err != nil {
+	if err := e.encodeGroup(ctx, g, 0); err != nil {
 		return err
 	}
 	if len(e.chunk.Nodes) == 0 {
@@ -198,7 +210,7 @@ func (k untypedKind) mapAll(f *Flow, concurrency int, argsSlice any, opts []JobO
 	}
 	nameless := *first.opts
 	nameless.Name = ""
-	c := f.round.Batch(key, fillerOf(f, func(_ context.Context, g *Group) {
+	fill := fillerOf(f, func(_ context.Context, g *Group) {
 		g.AddAll(func(yield func(Job) bool) {
 			for i := range args.Len() {
 				j := k.job(args.Index(i).Interface(), nil)
@@ -209,7 +221,10 @@ func (k untypedKind) mapAll(f *Flow, concurrency int, argsSlice any, opts []JobO
 				}
 			}
 		})
-	}, []BatchOptions{{Concurrency: concurrency}}))
+	}, []BatchOptions{{Concurrency: concurrency}})
+	c := f.round.Batch(key, func(ctx context.Context, name string, cleanup bool, add func(*heddlev1.Graph, *int32) error) error {
+		return fill(context.WithoutCancel(ctx), name, cleanup, add) // the list is in memory, so it cannot be cut short
+	})
 	c.Await()
 	if c.Guessed() {
 		results.Set(reflect.MakeSlice(results.Type(), args.Len(), args.Len()))

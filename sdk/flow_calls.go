@@ -179,7 +179,10 @@ func nodeBuilder(f *Flow, job Job) func(string, bool) (*heddlev1.Graph, error) {
 		job.opts = &opts
 		g := &Group{builder: &builder{headers: headersForAddedJobs(f.round.Context())}}
 		g.Add(job).cleanup = cleanup
-		return g.encodeWhole(codecsFor(f.round.Context(), nil))
+		if err := g.check(); err != nil {
+			return nil, invalid(err)
+		}
+		return g.joinChunks(f.round.Context(), codecsFor(f.round.Context(), nil))
 	}
 }
 

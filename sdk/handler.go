@@ -79,6 +79,14 @@ func Logger(ctx context.Context) *slog.Logger {
 	return a.Logger()
 }
 
+// loggerFor returns the logger for a warning about a call: that of the handler, or else that of c, which may be nil.
+func loggerFor(ctx context.Context, c *Client) *slog.Logger {
+	if c != nil && attempt.From(ctx) == nil {
+		return c.cfg.Logger
+	}
+	return Logger(ctx)
+}
+
 // Progress sends a heartbeat and reports the job's progress as done out of total, with a note of up to 1,000 bytes.
 // Pass 0 if the total is unknown. Updates reach the admin page and [Run.Progress] within a second, and a batch shows
 // the sum over its jobs. You can call Progress as often as you like, because only the latest value is sent.
@@ -118,11 +126,12 @@ func Progress(ctx context.Context, done, total int64, note string) {
 // background. A batch does not finish until it has all its jobs. All other nodes and their edges must fit in one
 // request, which is 4 MiB by default.
 //
-// An error from a sequence fails only the attempt. An invalid graph fails the job permanently, because a retry would
+// An error from a sequence ends only the attempt, as if the handler had returned it. So does the end of ctx while a
+// sequence is read, or before an empty one is read. An invalid graph fails the job permanently, because a retry would
 // build the same graph. Calling Then inside a [Step] also fails the job permanently, because a later attempt would skip
 // the step.
 //
-// Only the handler's own goroutine may add to the group. Calling Then outside a handler panics.
+// Calling Then outside a handler panics.
 func Then(ctx context.Context) *Group {
 	a := attempt.From(ctx)
 	if a == nil {
@@ -134,24 +143,42 @@ func Then(ctx context.Context) *Group {
 	if a.TriedToFinishInTx() {
 		panic("heddle.Then: the handler already completed the job with Done; enqueue follow-up work with sdkpgx.Submit or sdksql.Submit in the same transaction")
 	}
-	if a.ThenGroup == nil {
+	group, isLate := a.ThenGroup(func() (any, attempt.GraphFunc) {
 		g := newAddedGroup(headersForAddedJobs(ctx))
-		a.ThenGroup = g
-		a.ThenGraph = func(ctx context.Context) (*heddlev1.Graph, error) { return encodeThen(ctx, a, g) }
+		return g, func(ctx context.Context) (*heddlev1.Graph, error) { return encodeThen(ctx, a, g) }
+	})
+	g := group.(*Group)
+	if isLate {
+		g.builder.close(ctx, nil)
 	}
-	g := a.ThenGroup.(*Group)
+	g.builder.mu.Lock()
+	defer g.builder.mu.Unlock()
 	g.builder.checkMayAdd = func() error { return a.CheckThenOutsideStep(ctx) }
 	return g
 }
 
 // encodeThen returns the graph that a handler has added with Then, or nil if that is empty.
 func encodeThen(ctx context.Context, a *attempt.Attempt, g *Group) (*heddlev1.Graph, error) {
-	graph, err := g.encodeAddition(additionTarget{
+	// A success counts even after a cancel or a timeout (T4). So if ctx has already ended, the iterators are trusted
+	// as long as they yield jobs, which suggests that they do not depend on ctx.
+	readCtx, hasEnded := ctx, ctx.Err() != nil
+	if hasEnded {
+		readCtx = context.WithoutCancel(ctx)
+	}
+	graph, err := g.encodeAddition(readCtx, additionTarget{
 		codecs: a.Codecs, requireBatches: a.RequireBatches,
 		upload: func(part *heddlev1.AppendPartRequest) error { return a.Backend.AppendPart(ctx, part) },
 	})
+	if err == nil && hasEnded && slices.ContainsFunc(g.builder.sequences, (*sequence).isEmpty) {
+		err = cutShortError(ctx)
+	}
 	if err != nil {
 		return nil, noRetryIfInvalid(fmt.Errorf("nodes added with Then: %w", err))
+	}
+	g.builder.noteAccepted(ctx, nil)
+	if hasEnded && len(g.builder.sequences) > 0 {
+		a.WarnOnce("the handler returned nil after its context had ended, so an iterator for Then that uses the context " +
+			"may have stopped early; use AddSeq, and yield the context's error")
 	}
 	if len(graph.Nodes) == 0 {
 		return nil, nil
@@ -204,10 +231,11 @@ func AddNow(ctx context.Context, key string, fn func(g *Group)) error {
 	if err != nil {
 		return fmt.Errorf("add now: %w", err)
 	}
-	graph, err := added.encodeAddition(target)
+	graph, err := added.encodeAddition(ctx, target)
 	if err != nil {
 		return fmt.Errorf("add now: %w", err)
 	}
+	added.builder.noteAccepted(ctx, nil)
 	if len(graph.GetNodes()) == 0 {
 		return nil
 	}

@@ -533,6 +533,7 @@ func (r *Run) Append(ctx context.Context, batch string, fn func(g *Group)) error
 		return err
 	}
 	target := additionTarget{
+		client:         c,
 		codecs:         c.codecs,
 		requireBatches: func(what string) error { return c.requireBatches(ctx, "check the engines", what) },
 		upload: func(part *heddlev1.AppendPartRequest) error {
@@ -540,7 +541,7 @@ func (r *Run) Append(ctx context.Context, batch string, fn func(g *Group)) error
 			return c.appendPart(ctx, part)
 		},
 	}
-	graph, err := buildAddition(target, withHeaders(c.propagatedHeaders(ctx), fn))
+	graph, err := buildAddition(ctx, target, withHeaders(c.propagatedHeaders(ctx), fn))
 	if err != nil {
 		return fmt.Errorf("append: %w", err)
 	}

@@ -31,10 +31,14 @@ func (c *Client) PutSchedule(ctx context.Context, s Schedule) error {
 	res, err := callScheduleService(ctx, c, "put schedule "+s.Name, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServicePutResponse], error) {
 		return rpc.API(e).Schedules.Put(ctx, connect.NewRequest(&heddlev1.ScheduleServicePutRequest{Schedule: msg}))
 	})
+	if err != nil {
+		return err
+	}
+	noteWorkAccepted(ctx, c, s.Work)
 	for _, text := range res.GetSchedule().GetWarnings() {
 		c.warnOfSchedule(s.Name, text)
 	}
-	return err
+	return nil
 }
 
 func (c *Client) warnOfSchedule(name, text string) {
@@ -62,13 +66,19 @@ func (c *Client) ApplySchedules(ctx context.Context, owner string, schedules []S
 	res, err := callScheduleService(ctx, c, "apply schedules of "+owner, func(ctx context.Context, e *rpc.Engine) (*connect.Response[heddlev1.ScheduleServiceApplyResponse], error) {
 		return rpc.API(e).Schedules.Apply(ctx, connect.NewRequest(req))
 	})
+	if err != nil {
+		return err
+	}
+	for i := range schedules {
+		noteWorkAccepted(ctx, c, schedules[i].Work)
+	}
 	for _, w := range res.GetWarnings() {
 		c.warnOfSchedule(w.GetName(), w.GetText())
 	}
 	if gone := res.GetDeleted(); len(gone) > 0 {
 		c.cfg.Logger.Info("deleted schedules that their owner no longer lists in ApplySchedules", "owner", owner, "schedules", gone)
 	}
-	return err
+	return nil
 }
 
 // TriggerSchedule starts a run immediately, even if another run is in progress or the schedule is paused. It returns

@@ -17,7 +17,6 @@ import (
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/payload"
-	"github.com/heddle-io/heddle/internal/protocol/header"
 	"github.com/heddle-io/heddle/sdk/internal/callerr"
 	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
@@ -44,7 +43,8 @@ const (
 //
 // Concurrent calls to Submit are combined into shared requests. If the client retries a request after a lost response,
 // nothing is submitted twice. If Submit fails with [ErrUnavailable] or because ctx is done, the workflow may still have
-// been stored. To make your own retries safe, set WorkflowOptions.ID.
+// been stored. To make your own retries safe, set WorkflowOptions.ID, and let each iterator open its own source; see
+// [Group.AddAll].
 func (c *Client) Submit(ctx context.Context, w Work) (*Run, error) {
 	return c.submit(ctx, w)
 }
@@ -68,6 +68,7 @@ func (c *Client) SubmitAll(ctx context.Context, works ...Work) ([]*Run, error) {
 			errs[i] = c.submitter.wait(ctx, s)
 		}
 		if errs[i] == nil {
+			noteWorkAccepted(ctx, c, works[i])
 			runs[i] = s.run(c)
 		}
 	}
@@ -127,6 +128,7 @@ func (c *Client) submitOne(ctx context.Context, w Work) (*Run, error) {
 	if err := c.submitter.wait(ctx, s); err != nil {
 		return nil, err
 	}
+	noteWorkAccepted(ctx, c, w)
 	return s.run(c), nil
 }
 
@@ -194,30 +196,12 @@ func (c *Client) buildOrStream(ctx context.Context, w Work) (*submission, error)
 	if err := c.requireLevelOfWork(ctx, "submit", wf); err != nil {
 		return nil, err
 	}
-	// The engine cannot keep a stream until another run has ended, so such a workflow has to be one message.
-	if mayBeDeferred(msg) {
-		return c.wholeSubmission(wf, msg)
-	}
-	s, err := c.encodeOrStream(ctx, wf, msg)
-	if errors.Is(err, ErrRefused) && msg.GetHeaders()[header.Origin] != "" {
-		return c.wholeSubmission(wf, msg) // it may be a successor, which has to wait too
-	}
-	return s, err
+	return c.encodeOrStream(ctx, wf, msg)
 }
 
 // pendingSubmission returns the submission of a complete message, for the submitter's queue.
 func pendingSubmission(msg *heddlev1.Submission) *submission {
 	return &submission{id: msg.GetId(), msg: msg, size: proto.Size(msg), done: make(chan struct{})}
-}
-
-// wholeSubmission adds the whole graph of a workflow to its message, however large it is.
-func (c *Client) wholeSubmission(wf *Workflow, msg *heddlev1.Submission) (*submission, error) {
-	graph, err := wf.Group.encodeWhole(c.codecs)
-	if err != nil {
-		return nil, err
-	}
-	msg.Work = &heddlev1.Submission_Graph{Graph: graph}
-	return pendingSubmission(msg), nil
 }
 
 // submitter sends the submissions of concurrent callers together: what arrives

@@ -317,35 +317,6 @@ func TestLargeWorkflowIsStreamed(t *testing.T) {
 	})
 }
 
-func TestStreamIsRepeatedFromItsSequence(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := newPeer()
-		c, nets, done := serve(t, ClientConfig{}, p)
-		defer done()
-		read := 0
-		wf := NewWorkflow("big")
-		wf.AddAll(func(yield func(Job) bool) {
-			read++
-			for i := range 20_000 {
-				if read == 1 && i == 15_000 {
-					nets[0].cut()
-				}
-				if !yield(noop.Job(None{})) {
-					return
-				}
-			}
-		})
-		run, err := c.Submit(t.Context(), wf)
-		if err != nil {
-			t.Fatal(err)
-		}
-		h := p.streams[0][0].GetHeader()
-		if read != 2 || h.GetId() != run.ID() || !h.GetRepeat() {
-			t.Errorf("read %d times; header %v", read, h)
-		}
-	})
-}
-
 func TestMistakeInAStreamLeavesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPeer()

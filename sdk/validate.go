@@ -2,25 +2,42 @@ package heddle
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/heddle-io/heddle/dag"
 )
 
-// check returns all mistakes of the graph: those that were found while it was built, and those that only the
-// whole graph shows, such as cycles. It does not read the sequences, whose jobs have no edges.
-func (b *builder) check() error {
-	errs := b.errs
-	if len(b.nodes) > 0 {
-		graph := b.graph()
-		if err := graph.Validate(dag.Limits{}); err != nil {
-			errs = append(errs[:len(errs):len(errs)], err)
+var errCopiedGroup = errors.New("jobs were added to a copy of a Group, Batch or Workflow, and would be missing; pass a pointer, such as &batch.Group")
+
+// check returns all mistakes of the graph whose outermost group is g: those that were found while it was built, and those
+// that only the whole graph shows, such as cycles. It does not read the sequences, whose jobs have no edges.
+func (g *Group) check() error {
+	b := g.builder
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	errs := slices.Clip(b.errs)
+	switch {
+	case g.countItems() != len(b.nodes)+len(b.sequences):
+		errs = append(errs, errCopiedGroup)
+	case len(b.nodes) > 0:
+		errs = append(errs, b.graph(g).Validate(dag.Limits{}))
+	}
+	return errors.Join(append(errs, checkHeaders(b.headers))...)
+}
+
+// countItems counts the nodes and sequences in the group and its batches.
+func (g *Group) countItems() int {
+	count := len(g.items)
+	for _, item := range g.items {
+		if item.node != nil && item.node.members != nil {
+			count += item.node.members.countItems()
 		}
 	}
-	return errors.Join(errs...)
+	return count
 }
 
 // graph returns the nodes and edges in the form that package dag validates, numbered depth first.
-func (b *builder) graph() *dag.Graph {
+func (b *builder) graph(top *Group) *dag.Graph {
 	numbers := make([]dag.ID, len(b.nodes))
 	g := &dag.Graph{Nodes: make([]dag.Def, 0, len(b.nodes))}
 	var walk func(items []groupItem, container dag.ID)
@@ -56,24 +73,13 @@ func (b *builder) graph() *dag.Graph {
 			}
 		}
 	}
-	if len(b.nodes) > 0 {
-		walk(b.top().items, dag.Root)
-	}
+	walk(top.items, dag.Root)
 	for _, n := range b.nodes {
 		for _, p := range n.parents {
 			if p.node != nil {
 				g.Edges = append(g.Edges, dag.Edge{Parent: numbers[p.node.index], Child: numbers[n.index], On: p.on})
 			}
 		}
-	}
-	return g
-}
-
-// top returns the outermost group of the graph, which must have a node.
-func (b *builder) top() *Group {
-	g := b.nodes[0].container
-	for g.node != nil {
-		g = g.node.container
 	}
 	return g
 }

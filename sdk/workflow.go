@@ -4,9 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"runtime"
 	"slices"
 	"strings"
-	"time"
 )
 
 // Work is what can be submitted: a [Job] on its own, or a [*Workflow].
@@ -15,8 +15,7 @@ type Work interface{ work() }
 func (Job) work()       {}
 func (*Workflow) work() {}
 
-// Workflow is a graph of jobs and batches that you build and then submit. It is the root group of its nodes. Do not
-// modify it while it is being submitted.
+// Workflow is a graph of jobs and batches that you build and then submit. It is the root group of its nodes.
 type Workflow struct {
 	Group
 	name string
@@ -47,6 +46,9 @@ func (w *Workflow) Name() string { return w.name }
 
 // Group is a container to which you add nodes while building a graph. It represents a workflow, a batch, or an addition
 // to an existing workflow or batch ([Then], [AddNow], [Run.Append]).
+//
+// Several goroutines may add to a group. Wait for them before you submit the workflow, or return from the handler or
+// callback.
 type Group struct {
 	builder    *builder
 	node       *Node // the batch whose members these are; nil at the top
@@ -58,34 +60,7 @@ type Group struct {
 // groupItem is one thing that was added to a group: a node, or a sequence of jobs that Submit reads.
 type groupItem struct {
 	node *Node
-	jobs iter.Seq2[Job, error]
-}
-
-// builder is what all groups of one graph share.
-type builder struct {
-	nodes []*Node // in the order of their creation
-	errs  []error // the mistakes so far, which Submit returns
-	// allowsExisting is true if the graph is added to a workflow, so that its nodes can have parents from Existing.
-	allowsExisting bool
-	runAt          time.Time // no job starts before this time
-	// headers are given to all jobs. A job's own headers win.
-	headers map[string]string
-	// checkMayAdd returns an error if no node may be added right now, as inside a step. It may be nil.
-	checkMayAdd func() error
-}
-
-// beforeAdd records a mistake if nothing may be added to the group right now.
-func (g *Group) beforeAdd() {
-	if g.builder.checkMayAdd != nil && len(g.builder.errs) == 0 {
-		g.builder.addError(g.location(), g.builder.checkMayAdd())
-	}
-}
-
-// addError records a mistake with its location. It does nothing if err is nil.
-func (b *builder) addError(where string, err error) {
-	if err != nil {
-		b.errs = append(b.errs, withLocation(where, err))
-	}
+	jobs *sequence
 }
 
 // withLocation puts a location before an error. If the error joins several, each of them gets it,
@@ -171,6 +146,12 @@ type Batch struct {
 
 // Add adds a job to the group.
 func (g *Group) Add(job Job) *Node {
+	g = g.lockForAdd()
+	defer g.builder.mu.Unlock()
+	return g.addJob(job)
+}
+
+func (g *Group) addJob(job Job) *Node {
 	n := g.newNode("")
 	n.job = job
 	if job.opts != nil {
@@ -197,7 +178,9 @@ func (g *Group) Add(job Job) *Node {
 // The producer must be a plain job, not a flow or wait node. It cannot have parents; to start it later, add the
 // dependency to its batch. For a job that both does regular work and adds more jobs, as in a crawler, use [Group.Add].
 func (g *Group) AddFrom(producer Job) {
-	n := g.Add(producer)
+	g = g.lockForAdd()
+	defer g.builder.mu.Unlock()
+	n := g.addJob(producer)
 	switch {
 	case producer.isFlow:
 		g.builder.addError(n.location(), errors.New("AddFrom needs a plain job, but this is a flow; use a job that fills the batch with Then or AddNow, or add the flow with Add"))
@@ -208,18 +191,25 @@ func (g *Group) AddFrom(producer Job) {
 	}
 }
 
-// AddAll adds a sequence of jobs to the group, in order, without holding them
-// all in memory. The sequence is read when the graph is submitted, and again if
-// the submission has to be repeated, so it must yield the same jobs every time.
-// If one of the jobs is invalid, Submit fails and nothing is stored.
+// AddAll adds a sequence of jobs to the group, in order, without holding them all in memory. If one of the jobs is
+// invalid, Submit fails and nothing is stored.
 //
-// With [Then], the sequence is read after the handler has returned, so open and close files and queries inside it.
+// The iterator runs later: in [Client.Submit], or after the handler or callback that added it has returned. So open and
+// close files and queries inside it. A closed source looks like an empty list, so the SDK logs a warning the first time
+// that an iterator yields no jobs.
+//
+// Each call reads the iterator once. If you submit the workflow again after an error and the iterator does not restart,
+// Submit returns [ErrInvalid]. The same can happen if a request fails after more than 64 MiB of jobs, which is how much
+// Submit keeps for its retries.
+//
+// If the context of the call or handler ends while the iterator runs, the list counts as incomplete, and is not stored.
+// If the iterator can fail for other reasons, use [Group.AddSeq].
 func (g *Group) AddAll(jobs iter.Seq[Job]) {
 	if jobs == nil {
-		g.AddSeq(nil)
+		g.addSequence(nil)
 		return
 	}
-	g.AddSeq(func(yield func(Job, error) bool) {
+	g.addSequence(func(yield func(Job, error) bool) {
 		for job := range jobs {
 			if !yield(job, nil) {
 				return
@@ -231,21 +221,27 @@ func (g *Group) AddAll(jobs iter.Seq[Job]) {
 // AddSeq is like [Group.AddAll], but accepts a sequence that can fail, such as one that reads a file. If the sequence
 // yields an error, Submit, [AddNow] and [Run.Append] return it and store nothing. With [Then] or [Flow.Batch], the
 // error fails the attempt.
-//
-// The sequence is read lazily, so open and close files and queries inside it. With [Then], it is read only after the
-// handler has returned and its deferred calls have run.
-func (g *Group) AddSeq(jobs iter.Seq2[Job, error]) {
+func (g *Group) AddSeq(jobs iter.Seq2[Job, error]) { g.addSequence(jobs) }
+
+func (g *Group) addSequence(jobs iter.Seq2[Job, error]) {
+	var caller [1]uintptr
+	runtime.Callers(3, caller[:]) // skips Callers, this method, and AddAll or AddSeq
+	g = g.lockForAdd()
+	defer g.builder.mu.Unlock()
 	if jobs == nil {
 		g.builder.addError(g.location(), errors.New("nil sequence of jobs"))
 		return
 	}
-	g.beforeAdd()
-	g.items = append(g.items, groupItem{jobs: jobs})
+	s := &sequence{jobs: jobs, addedAt: caller[0]}
+	g.builder.sequences = append(g.builder.sequences, s)
+	g.items = append(g.items, groupItem{jobs: s})
 }
 
 // Batch adds a batch to the group. The name must be unique in the group, or empty. If several options are passed, only
 // the last is used.
 func (g *Group) Batch(name string, opts ...BatchOptions) *Batch {
+	g = g.lockForAdd()
+	defer g.builder.mu.Unlock()
 	b := &Batch{batchNode: g.newNode(name)}
 	b.batchNode.members = &b.Group
 	b.Group.builder = g.builder
@@ -260,7 +256,6 @@ func (g *Group) Batch(name string, opts ...BatchOptions) *Batch {
 }
 
 func (g *Group) newNode(name string) *Node {
-	g.beforeAdd()
 	n := &Node{builder: g.builder, container: g, name: name, index: len(g.builder.nodes)}
 	g.builder.nodes = append(g.builder.nodes, n)
 	g.items = append(g.items, groupItem{node: n})
@@ -334,6 +329,10 @@ func (n *Node) AfterAtLeast(k int, parents ...Parent) *Node {
 }
 
 func (n *Node) addParents(j joinRule, count int, parents []Parent) {
+	if !n.builder.lockForChange() {
+		return
+	}
+	defer n.builder.mu.Unlock()
 	switch {
 	case len(parents) == 0 && j != joinAll:
 		n.builder.addError(n.location(), errors.New("AfterAny and AfterAtLeast need at least one parent"))
@@ -388,14 +387,14 @@ func (n *Node) On(outcomes Outcome) Condition { return Condition{node: n, on: ou
 //
 // The node also waits for jobs further upstream that are running, or that will run without a timer, signal or approval.
 func (n *Node) Cleanup() *Node {
-	n.cleanup = true
+	n.builder.change(func() { n.cleanup = true })
 	return n
 }
 
 // HoldOnFailure keeps dependent nodes waiting if this node fails, instead of skipping them. They wait until someone
 // retries this node, cancels them, or calls [Run.GiveUp].
 func (n *Node) HoldOnFailure() *Node {
-	n.hold = true
+	n.builder.change(func() { n.hold = true })
 	return n
 }
 
@@ -424,13 +423,13 @@ func (b *Batch) On(outcomes Outcome) Condition { return b.batchNode.On(outcomes)
 // Cleanup lets the batch run when its dependencies are met, even if the enclosing batches were cancelled. Its members
 // do not inherit this setting. Like [Node.Cleanup], it also makes the batch wait for jobs further upstream.
 func (b *Batch) Cleanup() *Batch {
-	b.batchNode.cleanup = true
+	b.batchNode.Cleanup()
 	return b
 }
 
 // HoldOnFailure keeps dependent nodes waiting if this batch fails, instead of skipping them. They wait until someone
 // retries this batch, cancels them, or calls [Run.GiveUp].
 func (b *Batch) HoldOnFailure() *Batch {
-	b.batchNode.hold = true
+	b.batchNode.HoldOnFailure()
 	return b
 }

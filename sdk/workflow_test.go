@@ -264,7 +264,7 @@ func TestEmptyWorkflow(t *testing.T) {
 }
 
 func TestAppendedNodesAreNegative(t *testing.T) {
-	graph, err := buildAddition(additionTarget{}, func(g *Group) {
+	graph, err := buildAddition(t.Context(), additionTarget{}, func(g *Group) {
 		b := g.Batch("b")
 		m := b.Add(noop.Job(None{}))
 		b.Add(noop.Job(None{})).After(m, Existing("old/one", Failed, Cancelled))

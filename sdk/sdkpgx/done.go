@@ -6,9 +6,10 @@ import (
 	"github.com/heddle-io/heddle/sdk/internal/inbox"
 )
 
-// Done completes the running job inside the handler's transaction tx. The job succeeds with this result if and only if
-// the transaction commits, so the handler's database writes take effect exactly once. Call Done last, then commit, then
-// return. After the commit, the job succeeds even if the handler returns an error or its worker dies.
+// Done completes the running job inside the handler's transaction tx. If the transaction commits, the job succeeds with
+// this result, even if the handler then returns an error or its worker dies. So the handler's database writes take
+// effect exactly once. Call Done last, then commit, and return the commit's error: a handler that returns nil succeeds
+// even after a rollback.
 //
 // The database must be the one the engines use, and the caller's role needs USAGE on the
 // schema of Heddle's tables and INSERT on its table done_jobs.

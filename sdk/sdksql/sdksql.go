@@ -64,9 +64,11 @@ func SubmitAll[W heddle.Work](ctx context.Context, tx Tx, works []W, opts ...Opt
 	return inbox.SubmitAll(ctx, queries(tx), len(works), func(i int) heddle.Work { return works[i] }, chosen(opts))
 }
 
-// Done completes the running job inside the handler's transaction tx. The job succeeds with this result if and only if
-// the transaction commits, so the handler's database writes take effect exactly once. Call Done last, then commit, then
-// return. The caller's role needs INSERT on the table done_jobs.
+// Done completes the running job inside the handler's transaction tx. If the transaction commits, the job succeeds with
+// this result, so the handler's database writes take effect exactly once. Call Done last, then commit, and return the
+// commit's error: a handler that returns nil succeeds even after a rollback.
+//
+// The caller's role needs INSERT on the table done_jobs.
 //
 // If an earlier attempt already completed the job, Done returns an error, and the transaction can only be rolled back.
 // Return that error from the handler; the job still succeeds with the earlier result.

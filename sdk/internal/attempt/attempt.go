@@ -65,11 +65,6 @@ type Attempt struct {
 	Backend Backend
 	// BaseLogger is the logger of the worker or the test. Logger adds the job's attributes to it.
 	BaseLogger *slog.Logger
-	// ThenGraph returns the nodes that the handler has added with Then. It is nil if there are none.
-	// Its error decides how the attempt ends, like that of a handler.
-	ThenGraph func(ctx context.Context) (*heddlev1.Graph, error)
-	// ThenGroup is the *heddle.Group to which the handler adds them. This package cannot import that type.
-	ThenGroup any
 	// OnProgress is called when the handler reports progress. It is nil unless the job has a heartbeat timeout.
 	OnProgress func(done, total int64, note string)
 	// WrapStep wraps the work of each step that runs, in a job or a flow. TraceStep goes around that. Both may be nil.
@@ -98,6 +93,7 @@ type Attempt struct {
 	Known atomic.Pointer[Known]
 	// EmailCounts has an *atomic.Int64 for each step key, in which sdkmail counts emails.
 	EmailCounts sync.Map
+	then        thenState
 	// declined is set by Decline.
 	declined atomic.Pointer[ControlError]
 	// declinedRead is set by DeclineRead.

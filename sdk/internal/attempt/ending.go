@@ -215,10 +215,11 @@ func (a *Attempt) Run(ctx context.Context, handler func(context.Context, []byte)
 
 // outputOfSuccess returns the result of a handler together with the nodes that it has added with Then.
 func (a *Attempt) outputOfSuccess(ctx context.Context, result []byte) Output {
-	if a.ThenGraph == nil || a.Declined() != nil {
+	thenGraph := a.then.finish()
+	if thenGraph == nil || a.Declined() != nil {
 		return Output{Result: result}
 	}
-	graph, err := a.ThenGraph(ctx)
+	graph, err := thenGraph(ctx)
 	if err != nil {
 		return Output{Err: err}
 	}

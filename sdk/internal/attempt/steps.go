@@ -222,7 +222,7 @@ func (a *Attempt) FinishInTx(ctx context.Context, result []byte, write func(life
 	if err := a.Declined(); err != nil {
 		return err
 	}
-	if a.ThenGraph != nil {
+	if a.then.isUsed() {
 		return errors.New("cannot combine Then with Done: nodes added with Then are not part of the transaction; " +
 			"submit the follow-up work with sdkpgx.Submit or sdksql.Submit in the same transaction")
 	}

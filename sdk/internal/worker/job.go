@@ -320,11 +320,6 @@ func (j *job) AppendTo(ctx context.Context, batch, key string, graph *heddlev1.G
 	return j.session.w.cfg.Append(ctx, &heddlev1.AppendRequest{WorkflowId: j.WorkflowID(), Batch: batch, Graph: graph, Key: key, Lease: j.LeaseRef()})
 }
 
-// ContinueWith implements workerhook.Job.
-func (j *job) ContinueWith(graph *heddlev1.Graph) {
-	j.ThenGraph = func(context.Context) (*heddlev1.Graph, error) { return graph, nil }
-}
-
 // Series implements workerhook.Job.
 func (j *job) Series() workerhook.Series { return j.session.w.cfg.Series }
 
