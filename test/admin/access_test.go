@@ -148,7 +148,7 @@ func TestTenTabs(t *testing.T) {
 	release()
 	s.ended(r, heddle.Succeeded)
 	for _, p := range tabs {
-		p.sees("45 of 45 jobs")
+		p.sees("44 succeeded")
 		p.click("Capacity")
 		p.sees("billing")
 	}

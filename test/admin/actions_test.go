@@ -104,10 +104,10 @@ func TestJobActions(t *testing.T) {
 	p := open(t, s.url, fmt.Sprintf("/jobs/%s/%d", failed.ID(), node), wide)
 	p.sees("mail.send", "550 mailbox unavailable")
 	p.click("Count as succeeded")
-	p.sees(fmt.Sprintf("Count mails/mail.send %d as succeeded?", node))
+	p.sees("Count mail.send in mails as succeeded?")
 	p.types("by hand, <b>on the telephone</b>")
-	p.agree(fmt.Sprintf("Count mails/mail.send %d as succeeded?", node))
-	p.sees("Dismissed mails/mail.send")
+	p.agree("Count mail.send in mails as succeeded?")
+	p.sees("Counted mail.send in mails as succeeded")
 	s.ended(failed, heddle.Succeeded)
 	if n := s.count(`select count(*) from heddle.audit where workflow_id = $1 and note = 'by hand, <b>on the telephone</b>'`, failed.ID()); n != 1 {
 		t.Errorf("the note is %d times in the audit, want once", n)
@@ -163,7 +163,7 @@ func TestPauseAndDrain(t *testing.T) {
 
 	r := s.submit(campaign(3, 0))
 	p.visit("/workflows/" + r.ID())
-	p.sees("submitted")
+	p.sees("open for")
 	p.click("Pause")
 	p.sees("paused")
 	s.crew("second", 4)
@@ -214,8 +214,8 @@ func TestBatchActions(t *testing.T) {
 	held := s.submit(wf)
 	p.visit("/jobs/" + held.ID() + "/1")
 	p.sees("failed", "550 mailbox unavailable")
-	p.act("Give up")
-	p.agree("Give up on")
+	p.act("Resolve")
+	p.agree("Jobs that are on hold because of this failure are skipped")
 	s.ended(held, heddle.Failed)
 	if n := s.count(`select count(*) from heddle.finished_jobs where workflow_id = $1 and outcome = 8`, held.ID()); n != 1 {
 		t.Errorf("%d jobs are skipped, want the 1 that waited", n)

@@ -127,7 +127,7 @@ func TestLiveProgress(t *testing.T) {
 	p := open(t, s.url, "/workflows/"+r.ID(), wide)
 	p.sees("0 of 45 jobs", "running")
 	release()
-	p.sees("45 of 45 jobs")
+	p.sees("44 succeeded")
 	s.ended(r, heddle.Succeeded)
 	p.sees("succeeded")
 	if n := ask[int](p, `performance.getEntriesByType("resource").filter((e) => e.name.includes("LiveService/Watch")).length`); n > 1 {

@@ -154,7 +154,7 @@ func TestWhatWaitsSaysWhy(t *testing.T) {
 	p := open(t, s.url, "/jobs", wide)
 	p.sees(why)
 	p.visit("/workflows/" + r.ID())
-	p.sees("waiting", "1 × mail.send "+why)
+	p.sees("waiting", "mail.send "+why)
 	if ask[bool](p, `[...document.querySelectorAll(".tabs")].some((t) => t.scrollHeight > t.clientHeight)`) {
 		t.Error("the row of tabs scrolls up and down")
 	}

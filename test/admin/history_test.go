@@ -30,10 +30,10 @@ func TestHistoryKeepsAttemptsAndActions(t *testing.T) {
 	p := open(t, s.url, fmt.Sprintf("/jobs/%s/%d", r.ID(), dismissed), wide)
 	p.sees("Attempt 1 failed on mailer", "Attempt 2 failed on mailer")
 	p.click("Count as succeeded")
-	p.sees("Count mails/mail.send 3 as succeeded?")
+	p.sees("Count mail.send in mails as succeeded?")
 	p.types("sent by post")
-	p.agree("Count mails/mail.send 3 as succeeded?")
-	p.sees("Dismissed by ada, ", ": sent by post", "Attempt 1 failed on mailer", "Attempt 2 failed on mailer", "mailbox 0 is unavailable", "Waited until somebody dismissed it")
+	p.agree("Count mail.send in mails as succeeded?")
+	p.sees("Counted as succeeded by ada, ", ": sent by post", "Attempt 1 failed on mailer", "Attempt 2 failed on mailer", "mailbox 0 is unavailable", "Waited until somebody counted it as succeeded")
 	p.settled()
 	p.accessible()
 	p.picture("job-dismissed")
@@ -49,15 +49,15 @@ func TestHistoryKeepsAttemptsAndActions(t *testing.T) {
 	p.sees("Attempt 2 failed on mailer", "mailbox 1 is unavailable", "Waited until somebody retried it", "The workflow was retried by ada", "the mailbox is back", "Attempt 3 succeeded on mailer")
 
 	p.visit("/workflows/" + r.ID() + "?view=events")
-	p.sees("mail.send 3 failed after 2 attempts on mailer", "mail.send 3 was dismissed by ada sent by post", "mail.send 3 counts as succeeded",
-		"mail.send 4 failed after 2 attempts on mailer", "spring campaign was retried by ada the mailbox is back", "mail.send 4 succeeded after 3 attempts")
+	p.sees("mail.send 3 failed (attempt 2) on mailer", "mail.send 3 was counted as succeeded by ada sent by post", "mail.send 3 counts as succeeded",
+		"mail.send 4 failed (attempt 2) on mailer", "spring campaign was retried by ada the mailbox is back", "mail.send 4 succeeded (attempt 3)")
 
 	p.visit(fmt.Sprintf("/workflows/%s?view=timeline&open=%d&sel=%d", r.ID(), dismissed, dismissed))
-	p.sees("Dismissed by ada, ", ": sent by post", "runs dismissed") // in the inspector, and the key of the timeline
+	p.sees("Counted as succeeded by ada, ", ": sent by post", "runs counted as succeeded") // in the inspector, and the key of the timeline
 	p.until(`[...document.querySelectorAll("dt")].every((e) => e.textContent !== "Ran")`)
 	p.settled()
 	p.picture("timeline-dismissed")
 
 	p.visit("/jobs?q=kind:mail.send")
-	p.sees("dismissed ")
+	p.sees("counted as succeeded ")
 }

@@ -78,7 +78,7 @@ func TestNoRetryButtonRepeatsWhatIsResolved(t *testing.T) {
 			t.Errorf("%+v has charged the customers %v", button, got)
 		}
 		if button.query == "" { // Only resolved failures are left.
-			p.sees("somebody has resolved that")
+			p.sees("2 failures resolved")
 			p.until(`[...document.querySelectorAll("main button")].filter((b) => b.textContent.startsWith("Retry")).map((b) => b.firstChild.textContent).join() === "Retry explicitly"`)
 		}
 	}

@@ -96,7 +96,7 @@ func TestTheGraphPreviewsARerunAndThenShowsTheCurrentExecution(t *testing.T) {
 	s := newETLSite(t)
 	s.isFixed.Store(true)
 	p := open(t, s.url, "/workflows/"+s.run.ID(), laptop)
-	p.sees("51 of 51 jobs")
+	p.sees("50 succeeded")
 	p.clickAt(cardNamed("list-files"))
 	p.view("Jobs")
 	before := p.address()
@@ -116,7 +116,7 @@ func TestTheGraphPreviewsARerunAndThenShowsTheCurrentExecution(t *testing.T) {
 		t.Errorf("%d files were loaded", got)
 	}
 	p.view("Graph")
-	p.sees("51 of 51 jobs", "repaired")
+	p.sees("50 succeeded", "repaired")
 	p.until(cardNamed("load-file, 40 jobs: 40 succeeded"))
 	p.looked("etl-repaired")
 	p.view("Timeline")
@@ -147,4 +147,21 @@ func TestARerunAsksAgainIfItWouldRepeatMoreThanItSaid(t *testing.T) {
 	p.submits()
 	p.sees("confirm again", "Repeat 2 succeeded jobs")
 	s.repeated("broken")
+}
+
+// Another failure keeps the last job from running, so the preview of one retry does not promise it.
+func TestAPreviewSaysUpTo(t *testing.T) {
+	t.Parallel()
+	s := newRepairSite(t)
+	wf := heddle.NewWorkflow("import")
+	wf.Add(taskNamed("publish")).After(wf.Add(taskNamed("broken sales")), wf.Add(taskNamed("broken stock")))
+	r := s.submit(wf)
+	s.ended(r, heddle.Failed)
+	p := open(t, s.url, "/workflows/"+r.ID(), laptop)
+	p.clickAt(cardNamed("broken sales, job"))
+	p.actInInspector("Retry")
+	p.plans("broken sales: run up to 1; publish: run up to 1")
+	p.sees("Run up to 2 jobs")
+	p.until(`document.querySelector("dialog .notes").getBoundingClientRect().bottom <= document.querySelector("dialog .field").getBoundingClientRect().top`)
+	p.until(isWhole)
 }

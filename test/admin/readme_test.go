@@ -62,9 +62,11 @@ func TestPicturesOfTheCampaign(t *testing.T) {
 	url, run := runExample(t, "campaign")
 	p := open(t, url, run, look{width: 1440, height: 720, scale: 1})
 	p.sees("campaign", "succeeded", "offers", "reminders", "10 tolerated failures", "Live")
-	p.misses("The workflow failed")
+	p.showsNoRed()
 	p.until(`document.querySelector(".wf-counts .harmless")?.innerText.trim() === "10 tolerated" && !document.querySelector(".wf-counts").innerText.includes("failed")`)
 	p.manualPicture("workflow")
+
+	p.opensWhole(run, "send")
 
 	p.visit(run + "?view=timeline")
 	p.sees("offers", "send", "Live")
@@ -77,14 +79,15 @@ func TestPicturesOfTheCampaign(t *testing.T) {
 	p.manualPicture("preview")
 
 	p.visit("/")
-	p.sees("Nothing is failing", "10 tolerated failures")
+	p.sees("Nothing is failing", "10 tolerated failures", "Recent runs", ", 10 tolerated")
+	p.showsNoRed()
 }
 
 func TestPicturesOfAFailedCampaign(t *testing.T) {
 	t.Parallel()
 	url, run := runExample(t, "campaign", "-refuse", "0.06", "-tolerance", "2")
 	p := open(t, url, run+"?view=table", look{width: 1440, height: 800, scale: 1})
-	p.sees("The workflow failed", "offers: ", " failed, 20 allowed", "Customer: ", "Live")
+	p.sees("offers: ", " failed, 20 allowed", "Customer: ", "Live")
 	p.manualPicture("jobs")
 
 	p.visit("/")
@@ -96,9 +99,10 @@ func TestPicturesOfTheETL(t *testing.T) {
 	t.Parallel()
 	url, run := runExample(t, "tree")
 	p := open(t, url, run, look{width: 1560, height: 620, scale: 1})
-	p.sees("sales-etl", "The workflow failed", "too many connections", "Live")
+	p.sees("sales-etl", "4 × transform", "too many connections", "Live")
 	p.showsCards("download", "transform", "load", "publish", "alert")
 	p.visit(run + "?sel=c4") // the stage "transform"
 	p.sees("import/store-36.csv", "too many connections", "Live")
 	p.manualPicture("stages")
+	p.opensWhole(run, "transform")
 }

@@ -1,10 +1,13 @@
 package admin
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"testing"
 
+	"github.com/heddle-io/heddle/engine"
+	"github.com/heddle-io/heddle/internal/thresholds"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -47,7 +50,7 @@ func TestStagesComeFirst(t *testing.T) {
 	const firstItem = `document.querySelector("#wf-inspector .wf-nodes li")`
 
 	p := open(t, s.url, path, laptop)
-	p.sees("The workflow failed", errRefused.Error())
+	p.sees("1 × card.charge", errRefused.Error())
 	p.showsCards("invoice", "remind", "charge", "books")
 	p.until(`document.querySelectorAll(".card.broken").length === 1 && ` + cardNamed("charge, 5 jobs") + `.classList.contains("broken")`)
 
@@ -81,4 +84,32 @@ func TestStagesComeFirst(t *testing.T) {
 	p.visit(path)
 	p.act("Retry failed")
 	p.until(cardNamed("charge, 5 jobs") + `?.querySelector(".plan")?.textContent === "run 1"`)
+}
+
+// A run that is too large for stages says so, and still counts all its jobs.
+func TestOmittedStagesAreAnnounced(t *testing.T) {
+	t.Parallel()
+	s := newSite(t, func(c *engine.Config) {
+		thresholds.Override(c.Postgres, func(set *thresholds.Set) { set.LayoutNodes, set.StageNodes = 5, 10 })
+	})
+	s.crew("billing", 8)
+	listShops := heddle.NewKind[int, heddle.None]("list-shops")
+	w := heddle.NewWorker(s.client, heddle.WorkerConfig{})
+	listShops.Do(w, func(ctx context.Context, shops int) error {
+		for i := range shops {
+			shop := heddle.Then(ctx).Batch(fmt.Sprintf("shop %d", i))
+			shop.Add(charge.Job(i)).After(shop.Add(mail.Job(i)))
+		}
+		return nil
+	})
+	s.works(w)
+	wf := heddle.NewWorkflow("invoicing")
+	wf.Batch("shops").AddFrom(listShops.Job(20))
+	r := s.submit(wf)
+	s.ended(r, heddle.Succeeded)
+
+	p := open(t, s.url, "/workflows/"+r.ID(), laptop)
+	p.sees("its stages are omitted", "41 succeeded")
+	p.until(`[...document.querySelectorAll(".wf-svg .box > title")].some((box) => /^shops.* 40 succeeded/.test(box.textContent))`)
+	p.looked("stages-omitted")
 }

@@ -274,7 +274,7 @@ function cancelFlow(t: Target): Action {
 }
 
 function passOver(t: Target): Action {
-  return actionWithQuestion({ label: "Go on without the call", effect: "Dismisses the flow, so that it skips stored calls that its code no longer makes" }, {
+  return actionWithQuestion({ label: "Go on without the call", effect: "The flow skips stored calls that its code no longer makes" }, {
     title: `Let ${t.label} continue without the call?`,
     text: "During a deploy, wait instead: a worker with the newer code will continue the flow. If you skip the call now, the flow may repeat that call's work.",
     action: "Go on without the call",
@@ -289,7 +289,7 @@ function passOver(t: Target): Action {
 function waive(t: Target): Action {
   if (asksToPassOver(t.trouble?.stuck)) return passOver(t);
   const { undosOwed = 0, undosRegistered = 0 } = t.trouble?.stuck ?? {};
-  return actionWithQuestion({ label: "Undo what it can", effect: "Dismisses the flow, so that it runs the available undo functions" }, {
+  return actionWithQuestion({ label: "Undo what it can", effect: "The flow runs the available undo functions" }, {
     title: `Let ${t.label} continue with the available undo functions?`,
     text: `It has to run ${plural(undosOwed, "undo function")}, but its code now registers ${undosRegistered}. The work covered by the missing functions is not undone, and the flow gets the compensation status "undo skipped".`,
     action: "Undo what it can",
@@ -314,14 +314,14 @@ function dismissMark(t: Target): Action {
 }
 
 function dismiss(t: Target): Action {
-  return actionWithQuestion({ label: "Count as succeeded", effect: "Dismisses the failure, so that dependent jobs continue" }, {
+  return actionWithQuestion({ label: "Count as succeeded", effect: "Dependent jobs continue as if it had succeeded" }, {
     title: `Count ${t.label} as succeeded?`,
     text: `It counts as succeeded from now on, and the work that depends on it continues.${t.trouble?.markOpen ? " Its compensation status is still listed as a problem." : ""} The CLI equivalent is heddle dismiss.`,
     action: "Count as succeeded",
     note: true,
   }, async (a) => {
     await call("WorkflowService/Dismiss", { ...nodeAddress(t), ...noteIn(a) });
-    return `Dismissed ${t.label}; it counts as succeeded`;
+    return `Counted ${t.label} as succeeded`;
   }, () => ({ dismiss: nodeAddress(t) }));
 }
 
@@ -373,17 +373,17 @@ function isJSON(text: string): boolean {
 }
 
 function giveUp(t: Target): Action {
-  const naming = t.held ? { label: "Give up", effect: "It stays failed, and dependent jobs are skipped" } : { label: "Resolve", effect: "It stays failed, but is removed from the overview" };
-  return actionWithQuestion({ ...naming, command: "give-up" }, {
-    title: t.held ? `Give up on ${t.label}?` : `Resolve ${t.label}?`,
+  const effect = t.held ? "It stays failed, and dependent jobs are skipped" : "It stays failed, but is removed from the overview";
+  return actionWithQuestion({ label: "Resolve", effect, command: "give-up" }, {
+    title: `Resolve ${t.label}?`,
     text: `It stays failed, and is no longer a problem on the overview. Bulk retries skip it.${t.held ? " Jobs that are on hold because of this failure are skipped." : ""} The CLI equivalent is heddle give-up.`,
-    action: naming.label,
+    action: "Resolve",
     danger: t.held ?? false,
     ...(t.held ? { plan: (_: Options, signal?: AbortSignal) => planOf({ giveUp: nodeAddress(t) }, signal) } : {}),
     note: true,
   }, async (a) => {
     await call("WorkflowService/GiveUp", { ...nodeAddress(t), ...noteIn(a) });
-    return `${t.held ? "Gave up on" : "Resolved"} ${t.label}`;
+    return `Resolved ${t.label}`;
   });
 }
 

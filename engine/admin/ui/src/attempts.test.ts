@@ -53,9 +53,9 @@ test("a dismissed job ran only as long as its attempt", () => {
     attempts: [{ attempt: 1, how: "failed", worker: "w", error: "boom", startedAt: at(0), finishedAt: at(3), undoneAt: at(1320) }],
     actions: [{ at: at(1320), what: "dismiss", node: 1, author: "ada", note: "paid" }],
   };
-  deepEqual(all(j), ["Attempt 1 failed", "Waited until somebody dismissed it", "Dismissed by ada"]);
+  deepEqual(all(j), ["Attempt 1 failed", "Waited until somebody counted it as succeeded", "Counted as succeeded by ada"]);
   deepEqual(stretches(j).filter((s) => !s.waits).map((s) => (s.to ?? 0) - s.from), [3000]);
-  deepEqual(stretches(j).filter((s) => s.over).map((s) => s.what), ["Waited until somebody dismissed it"]);
+  deepEqual(stretches(j).filter((s) => s.over).map((s) => s.what), ["Waited until somebody counted it as succeeded"]);
   deepEqual(dismissalOf(j)?.note, "paid");
   deepEqual(dismissalOf({ ...j, dismissed: false }), undefined); // retried since, say
 });

@@ -41,7 +41,7 @@ export function stretches(j: Job): Stretch[] {
     out.push({ ...attemptStretch(a), from, to: lastEnd });
     const undone = millis(a.undoneAt);
     if (undone !== undefined) { // until somebody did something about it
-      if (undone > lastEnd) out.push({ ...waitStretch(j.dismissed && undone === finished ? "Waited until somebody dismissed it" : "Waited until somebody retried it", lastEnd, undone), over: true });
+      if (undone > lastEnd) out.push({ ...waitStretch(j.dismissed && undone === finished ? "Waited until somebody counted it as succeeded" : "Waited until somebody retried it", lastEnd, undone), over: true });
       lastEnd = undone;
     }
     n++;

@@ -45,13 +45,15 @@ test("JSON shows <, > and & as they are, and keeps its other escapes", () => {
 
 test("a nested job is labelled with its item, and gets a number only if that leaves a doubt", () => {
   const job = (node: number, batchPath: string, name = ""): Parameters<typeof nodeLabel>[0] => ({ node, kind: "load", batchPath, name });
-  equal(nodeLabel(job(149, "import/europe")), "import/europe/load 149");
+  equal(nodeLabel(job(149, "import/europe")), "load in import/europe");
   equal(nodeLabel(job(149, "import/a.csv", "store")), "import/a.csv/store");
-  equal(nodeLabel(job(149, "a.csv")), "a.csv/load 149");
-  equal(nodeLabel(job(149, "")), "load 149");
+  equal(nodeLabel(job(149, "a.csv")), "load in a.csv");
+  equal(nodeLabel(job(149, "")), "load");
   deepEqual(nodeLabels([job(3, "import/a.csv"), job(5, "import/b.csv")]), ["a.csv/load", "b.csv/load"]);
   deepEqual(nodeLabels([job(3, "import/a.csv"), job(4, "import/a.csv"), job(6, "import/b.csv")]), ["a.csv/load 3", "a.csv/load 4", "b.csv/load"]);
-  deepEqual(nodeLabels([job(2, "offers"), job(3, "offers", "ann")]), ["load 2", "ann"]);
+  deepEqual(nodeLabels([job(2, "offers"), job(3, "offers", "ann")]), ["load", "ann"]);
   deepEqual(nodeLabels([job(3, "a.csv"), job(5, "b.csv")]), ["a.csv/load", "b.csv/load"]);
+  deepEqual(nodeLabels([job(2, ""), job(3, "")]), ["load 2", "load 3"]);
+  equal(nodeLabel({ node: 7 }), "node 7");
   deepEqual(nodeLabels([]), []);
 });

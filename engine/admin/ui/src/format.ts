@@ -183,7 +183,7 @@ interface NamedNode {
 
 /**
  * What people call the nodes of one list, such as "part-7.csv/transform". The batches that contain all of them are omitted.
- * A node without a name gets its number, unless its batches distinguish it from the others in the list.
+ * A node without a name gets its number only if nothing else distinguishes it from the others in the list.
  */
 export function nodeLabels(nodes: readonly NamedNode[]): string[] {
   const paths = nodes.map((n) => (n.batchPath ? n.batchPath.split("/") : []));
@@ -193,13 +193,12 @@ export function nodeLabels(nodes: readonly NamedNode[]): string[] {
   const labels = nodes.map((n, i) => [...paths[i]!.slice(shared), n.name || kindLabel(n.kind) || "node"].join("/"));
   const lastNodeOf = new Map(labels.map((label, i) => [label, nodes[i]!.node]));
   const ambiguous = new Set(labels.filter((label, i) => lastNodeOf.get(label) !== nodes[i]!.node));
-  const isDistinct = (i: number): boolean => !isAlone && paths[i]!.length > shared && !ambiguous.has(labels[i]!);
-  return nodes.map((n, i) => (n.name || isDistinct(i) ? labels[i]! : `${labels[i]} ${n.node ?? 0}`));
+  return nodes.map((n, i) => (n.name || (n.kind && !ambiguous.has(labels[i]!)) ? labels[i]! : `${labels[i]} ${n.node ?? 0}`));
 }
 
-/** What people call a node on its own, such as "import/part-7.csv/transform". Without a name, it also gets its number, since its batch may have many like it. */
+/** What people call a node on its own, such as "import/part-7.csv/transform". A job without a name has no such path, and is "transform in import/part-7.csv". */
 export function nodeLabel(n: NamedNode): string {
-  return nodeLabels([n])[0]!;
+  return !n.name && n.kind && n.batchPath ? `${kindLabel(n.kind)} in ${n.batchPath}` : nodeLabels([n])[0]!;
 }
 
 /** A text of the engine as the beginning of a sentence. */

@@ -8,7 +8,7 @@ import { token } from "./filter.ts";
 import type { Job } from "./gen/api.ts";
 import { href, withQuery } from "./router.ts";
 import { FlowState, Stands } from "./flowrow.tsx";
-import { capital, isKeyOfRow, kindLabel, nodeLabel, shortId, unescaped } from "./format.ts";
+import { capital, isKeyOfRow, kindLabel, shortId, unescaped } from "./format.ts";
 import { ended, stateName, wordOf } from "./state.ts";
 import { builtinKinds } from "./tables.ts";
 
@@ -20,11 +20,6 @@ export function jobHref(j: Job): string {
 /** What people call a job. */
 export function jobLabel(j: Job): string {
   return j.name || kindLabel(j.kind) || j.id || "job";
-}
-
-/** What people call a job where its batches are not shown. */
-export function labelWithItem(j: Job): string {
-  return j.batchPath ? nodeLabel(j) : jobLabel(j);
 }
 
 /** What questions and answers call a job: by the unique key of its run, if there is one. */
@@ -67,7 +62,7 @@ export function JobTime({ job }: { job: Job }): JSX.Element {
     case "retryable": return <>due <Ago at={job.runAt} /></>;
     case "available": return <>due <Ago at={job.runAt ?? job.createdAt} /></>;
     case "blocked": return <>created <Ago at={job.createdAt} /></>;
-    default: return <>{job.dismissed ? "dismissed" : job.leftOut && !["succeeded", "skipped"].includes(stateName(job.state)) ? "left out, ended" : "ended"} <Ago at={job.finishedAt} /></>;
+    default: return <>{job.dismissed ? "counted as succeeded" : job.leftOut && !["succeeded", "skipped"].includes(stateName(job.state)) ? "left out, ended" : "ended"} <Ago at={job.finishedAt} /></>;
   }
 }
 
@@ -94,10 +89,16 @@ function awaitedBy(job: Job): string {
   return job.state === "STATE_SCHEDULED" ? `for ${builtinKinds.find((k) => k.name === job.kind)?.awaits ?? "a time"}` : "";
 }
 
+/** The class that turns a job's icon and error grey, if its failure is tolerated or resolved. */
+export function harmlessClass(job: Job): "harmless" | undefined {
+  return job.state === "STATE_FAILED" && (job.tolerated || job.resolved) && !job.markOpen ? "harmless" : undefined;
+}
+
 /** What is special about a job besides its state, each with an explanation. */
 function tagsOf(job: Job): [tag: string, title: string][] {
   const all: [boolean | undefined, string, string][] = [
     [job.resolved && job.state === "STATE_FAILED" && !job.mark, "resolved", "Somebody has resolved this failure, so bulk retries skip it"],
+    [job.tolerated && !job.resolved, "tolerated", "A batch around it is within its tolerance, so the run continues"],
     [job.producer, "producer", "It adds the members of its batch, and its failure is never tolerated"],
     [job.stopped, "stopped by its batch", "Its batch failed fast. This job resumes when the batch's failed jobs are retried"],
     [job.replaced, "replaced", "This job no longer counts, because the job that added it was rerun"],
@@ -111,7 +112,7 @@ export function JobState({ job, inRow = false }: { job: Job; inRow?: boolean }):
   const word = job.leftOut && job.state === "STATE_SKIPPED" ? "left out" : wordOf(stateName(job.state));
   return (
     <>
-      {isFlow(job.kind) ? <FlowState of={job} /> : <StateBadge state={job.state}>{inRow ? word : `${word} ${awaitedBy(job)}`.trim()}</StateBadge>}
+      {isFlow(job.kind) ? <span class={harmlessClass(job)}><FlowState of={job} /></span> : <StateBadge state={job.state} harmless={Boolean(harmlessClass(job))}>{inRow ? word : `${word} ${awaitedBy(job)}`.trim()}</StateBadge>}
       {job.handled ? <> <span class="tag" title="Its flow handled this outcome and continued">handled</span></> : null}
       {tagsOf(job).map(([tag, title]) => <> <span key={tag} class="tag" title={title}>{tag}</span></>)}
     </>
@@ -124,7 +125,7 @@ export function ErrorOrWorker({ job, waits }: { job: Job; waits: (j: Job) => str
   if (job.liveRun) return <a href={href(`/workflows/${job.liveRun}`)}>The flow continues in a later run</a>;
   const error = job.stuck?.error || job.error;
   if (error && job.state === "STATE_SKIPPED") return <span class="muted lines" title={error}>{firstLine(error)}</span>;
-  if (error) return <><span class="error-line mono">{firstLine(error)}</span>{job.worker ? <span class="muted about" title={job.worker}>on {job.worker}</span> : null}</>;
+  if (error) return <><span class={`error-line mono ${harmlessClass(job) ?? ""}`}>{firstLine(error)}</span>{job.worker ? <span class="muted about" title={job.worker}>on {job.worker}</span> : null}</>;
   if (job.worker) return <span class="muted lines" title={job.worker}>{job.worker}</span>;
   const why = waits(job);
   return why ? <span class="warn-text">{capital(why)}</span> : awaitedBy(job) ? <span class="muted">waits {awaitedBy(job)}</span> : null;
@@ -137,7 +138,7 @@ export function jobColumns(waits: (j: Job) => string): Column<Job>[] {
     { head: "State", class: "bare", cell: (j) => <JobState job={j} inRow /> },
     { head: "Queue", class: "long", cell: (j) => (!j.queue ? j.queue : <a href={withQuery({ q: token("queue", j.queue), page: null, ticks: null })}>{j.queue}</a>) },
     {
-      head: "Workflow", class: "long", cell: (j: Job) => <><a class={j.workflow ? "lines name" : "mono"} href={href(`/workflows/${j.workflowId}`)} title={`${j.workflow ?? ""} ${j.workflowId}`.trim()}>{j.workflow || shortId(j.workflowId ?? "")}</a>{j.workflowUnique && !isKeyOfRow(j.workflowUnique) ? <span class="lines name muted" title={j.workflowUnique}>{j.workflowUnique}</span> : null}</>,
+      head: "Run", class: "long", cell: (j: Job) => <><a class={j.workflow ? "lines name" : "mono"} href={href(`/workflows/${j.workflowId}`)} title={`${j.workflow ?? ""} ${j.workflowId}`.trim()}>{j.workflow || shortId(j.workflowId ?? "")}</a>{j.workflowUnique && !isKeyOfRow(j.workflowUnique) ? <span class="lines name muted" title={j.workflowUnique}>{j.workflowUnique}</span> : null}</>,
     },
     { head: "Attempt", class: "num", cell: triesText },
     { head: "Took", class: "num roomy", cell: (j) => (hasRunTime(j) ? <Took from={j.startedAt} to={j.finishedAt} /> : null) },

@@ -31,7 +31,7 @@ export function startedNotes({ runs = [], more }: StartedRuns = {}): string[] {
 export function repeatedJobs(plan: Plan): string {
   const repeats = Number(plan.repeats ?? 0);
   if (plan.more && repeats === 0) return "an unknown number of succeeded jobs";
-  return `${plan.more ? "at least " : ""}${plural(repeats, "succeeded job")}`;
+  return `${plan.more ? "at least " : plan.summary?.upTo ? "up to " : ""}${plural(repeats, "succeeded job")}`;
 }
 
 /** The label of the button that confirms a retry or rerun, if the plan has a number for it. */

@@ -11,6 +11,18 @@ export const states: readonly StateName[] = [
   "succeeded", "running", "available", "retryable", "blocked", "scheduled", "skipped", "cancelled", "failed",
 ];
 
+/** The colour of a share of jobs. Failures that are tolerated or resolved are harmless, and are not red. */
+export type Tone = StateName | "harmless";
+
+export const tones: readonly Tone[] = [...states.filter((s) => s !== "failed"), "harmless", "failed"];
+
+/** The shares of a bar that are not empty, in their order. harmless is how many of the failed jobs are harmless. */
+export function countsByTone(t: Record<StateName, number>, harmless: number): { tone: Tone; n: number }[] {
+  const grey = Math.min(harmless, t.failed);
+  const all = { ...t, harmless: grey, failed: t.failed - grey };
+  return tones.map((tone) => ({ tone, n: all[tone] })).filter(({ n }) => n > 0);
+}
+
 /** States that a node can leave by itself. */
 export const openStates: readonly StateName[] = ["blocked", "scheduled", "available", "running", "retryable"];
 

@@ -26,6 +26,11 @@ export function jobsOf(w: Workflow): Counts {
   return w.current?.jobs ?? w.jobs ?? {};
 }
 
+/** How many of a run's failed jobs are tolerated. */
+export function toleratedOf(w: Workflow): number {
+  return Number(w.current?.tolerated ?? 0);
+}
+
 /** Says that a run was repaired, and links to that event. */
 export function Repaired({ of: { id, lastRepair } }: { of: Workflow }): JSX.Element | null {
   if (!lastRepair) return null;
@@ -36,7 +41,8 @@ export function Repaired({ of: { id, lastRepair } }: { of: Workflow }): JSX.Elem
 /** "812 of 1,000": jobs that have finished. For a run that did not succeed, that would read as if all had failed or all had run. */
 export function progress(w: Workflow): string {
   const t = tally(jobsOf(w));
-  if (w.state === "STATE_FAILED" && t.failed > 0) return `${number(t.failed)} of ${number(t.total)} failed`;
+  const failed = t.failed - toleratedOf(w);
+  if (w.state === "STATE_FAILED" && failed > 0) return `${number(failed)} of ${number(t.total)} failed`;
   if (w.state === "STATE_FAILED" || w.state === "STATE_CANCELLED") return `${number(t.succeeded)} of ${number(t.total)} succeeded`;
   return `${number(t.succeeded + t.failed + t.cancelled + t.skipped)} of ${number(t.total)}`;
 }
@@ -53,23 +59,24 @@ export function WorkflowState({ of }: { of: Workflow }): JSX.Element {
   const own = of.flow
     ? <FlowState of={of} paused={paused} />
     : of.stopping ? <StateBadge state="cancelled" paused={paused}>stopping</StateBadge>
+    : of.onHold ? <StateBadge state="failed" paused={paused}>on hold</StateBadge>
     : <StateBadge state={waits ? "scheduled" : of.state} paused={paused} />;
   return <>{own}{inside(stuck, plural(stuck, "stuck flow"), "stuck")}{inside(marked, `${plural(marked, "flow")} not undone`, "mark")}</>;
 }
 
 /** Shows a run's progress or its error. A flow has no known total, so it shows its current position instead. */
 function Progress({ of }: { of: Workflow }): JSX.Element | null {
-  if (!of.flow && !of.error) return <StackedBar counts={jobsOf(of)} />;
+  if (!of.flow && !of.error) return <StackedBar counts={jobsOf(of)} harmless={{ tolerated: toleratedOf(of) }} />;
   if (of.standing) return <Stands at={of.standing} />;
   const error = of.stuck?.error || of.error;
-  const isExample = !of.flow && tally(jobsOf(of)).failed > 1;
+  const isExample = !of.flow && tally(jobsOf(of)).failed - toleratedOf(of) > 1;
   return error ? <span class="error-line mono">{isExample ? "e.g. " : ""}{firstLine(error)}</span> : null;
 }
 
 export const workflowColumns: Column<Workflow>[] = [
   { head: "Run", class: "bare whole", cell: (w) => <WorkflowName of={w} /> },
   { head: "State", class: "bare", cell: (w) => <WorkflowState of={w} /> },
-  { head: "Jobs", class: "num nowrap", cell: (w) => (w.flow ? null : progress(w)) },
+  { head: "Jobs", class: "num nowrap", cell: (w) => (w.flow ? null : <>{progress(w)}{toleratedOf(w) > 0 ? <span class="muted">, {number(toleratedOf(w))} tolerated</span> : null}</>) },
   { head: "Details", class: "bare whole wide", cell: (w) => <Progress of={w} /> },
   { head: "Started", class: "nowrap", cell: (w) => <Ago at={w.createdAt} /> },
   { head: "Took", class: "num", cell: (w) => <ExecutionTime of={w} /> },

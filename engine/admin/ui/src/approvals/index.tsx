@@ -57,7 +57,7 @@ const columns: Column<Approval>[] = [
     head: "Question", class: "bare whole",
     cell: (a) => isOperator.value ? <a href={withQuery({ ask: idOf(a) })}><b>{a.question?.title}</b></a> : <b>{a.question?.title}</b>,
   },
-  { head: "Workflow", cell: (a) => <a href={href(`/workflows/${a.workflowId}`)}>{a.workflow || a.name}</a> },
+  { head: "Run", cell: (a) => <a href={href(`/workflows/${a.workflowId}`)}>{a.workflow || a.name}</a> },
   { head: "Until", class: "bare", cell: (a) => (a.until ? <Ago at={a.until} /> : <span class="muted">no limit</span>) },
 ];
 

@@ -141,11 +141,6 @@ function Ask({ question, isDocked }: { question: Question; isDocked: boolean }):
           </Field>
         ))}
         {question.inputs?.map((i) => <datalist key={i.name} id={`offers-${i.name}`}>{i.offers?.map((offer) => <option key={offer} value={offer} />)}</datalist>)}
-        {question.note ? (
-          <label class="field">Note for the record
-            <input value={note} maxLength={500} onInput={(e) => setNote(e.currentTarget.value)} autoFocus={!question.field && !question.inputs} />
-          </label>
-        ) : null}
         {question.options?.filter(labelOf).map((o) => (
           <label key={o.name} class="row">
             <input type="checkbox" checked={options[o.name] ?? false} onChange={(e) => setOptions({ ...options, [o.or ?? o.name]: false, [o.name]: e.currentTarget.checked })} />
@@ -153,6 +148,11 @@ function Ask({ question, isDocked }: { question: Question; isDocked: boolean }):
           </label>
         ))}
         <PlanNotes plan={plan} error={planned.error} />
+        {question.note ? (
+          <label class="field">Note for the record
+            <input value={note} maxLength={500} onInput={(e) => setNote(e.currentTarget.value)} autoFocus={!question.field && !question.inputs} />
+          </label>
+        ) : null}
         {question.typed ? (
           <label class="field">Type {question.typed} to confirm
             <input value={typed} inputMode="numeric" autocomplete="off" onInput={(e) => setTyped(e.currentTarget.value)} />

@@ -4,6 +4,7 @@ import { now } from "../clock.ts";
 import { deedOf, noteOf } from "../deeds.ts";
 import { clock, dateTime, duration } from "../format.ts";
 import type { Event, Job } from "../gen/api.ts";
+import { harmlessClass } from "../jobrow.tsx";
 import { ErrorText } from "./failure.tsx";
 import { stateIcons } from "../state.ts";
 import { Drawing, Icon } from "./icon.tsx";
@@ -15,7 +16,7 @@ export function Dismissal({ job }: { job: Job }): JSX.Element | null {
   if (job.leftOut) return <p class="dismissal">Left out: this job is permanently excluded.</p>;
   if (!job.dismissed) return null;
   const e = dismissalOf(job);
-  return <p class="dismissal">Dismissed{e?.author ? <> by <b>{e.author}</b></> : null}, <Ago at={job.finishedAt} />{e && noteOf(e) ? <>: {noteOf(e)}</> : null}</p>;
+  return <p class="dismissal">Counted as succeeded{e?.author ? <> by <b>{e.author}</b></> : null}, <Ago at={job.finishedAt} />{e && noteOf(e) ? <>: {noteOf(e)}</> : null}</p>;
 }
 
 /** A job's life: each wait and each attempt with its length, as a strip and in words, and what people did to it. */
@@ -25,7 +26,7 @@ export function JobHistory({ job }: { job: Job }): JSX.Element {
   const whole = Math.max(1, list.reduce((sum, s) => sum + (s.over ? 0 : lengthOf(s)), 0));
   if (all.length === 0) return <p class="muted">Nothing has happened yet.</p>;
   return (
-    <div class="stack">
+    <div class={`stack ${harmlessClass(job) ?? ""}`}>
       <div class="strip" aria-hidden="true" hidden={job.kind?.startsWith("flow:")}>
         {list.map((s, i) => (s.over // it may be days, beside which nothing else would be seen
           ? <i key={i} title={s.what} />

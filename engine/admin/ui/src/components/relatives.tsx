@@ -1,5 +1,5 @@
 import type { JSX } from "preact";
-import { isRecord, kindLabel, number } from "../format.ts";
+import { isRecord, kindLabel, nodeLabels, number } from "../format.ts";
 import type { Relative, State } from "../gen/api.ts";
 import { href } from "../router.ts";
 import { stateName } from "../state.ts";
@@ -23,6 +23,11 @@ export function conditionText(on: number | undefined): string {
 export function DeadEdgeTag({ parent }: { parent: State | undefined }): JSX.Element {
   const state = stateName(parent);
   return <span class="tag" title="This dependency can no longer be satisfied">{state === "succeeded" ? "condition not met" : `upstream ${state}`}</span>;
+}
+
+/** What to call a node that is usually one of these relatives. Any other node has only its number. */
+export function relativeLabel(node: number, relatives: readonly Relative[] = []): string {
+  return nodeLabels(relatives)[relatives.findIndex((r) => r.node === node)] ?? `node ${node}`;
 }
 
 /** The page of a node: a job has a kind, a batch has none. */

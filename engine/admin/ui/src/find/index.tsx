@@ -1,4 +1,4 @@
-// What the top box finds for a text: workflows and jobs by their tags and unique keys, workflows by the beginning of
+// What the top box finds for a text: workflows and jobs by their tags and unique keys, workflows by a part of
 // their names, and jobs by their arguments and errors.
 import type { ComponentChildren, JSX } from "preact";
 import { useEffect } from "preact/hooks";
@@ -36,7 +36,7 @@ function Results({ text, as }: { text: string; as: string | undefined }): JSX.El
   const wanted = (way: string): boolean => fitsName && (as ?? way) === way;
   const hidden = me.value?.payloadsHidden ?? false;
   const workflows = { unique: useWorkflows(wanted("unique") && { unique: text }), tag: useWorkflows(wanted("tag") && { tag: text }), name: useWorkflows(wanted("name") && { name: text }) };
-  const byNameStart = useWorkflows(wanted("name") && { nameStart: text });
+  const byNamePart = useWorkflows(wanted("name") && { search: text });
   const [keyed, tagged] = [useJobs(wanted("unique") && { unique: text }), useJobs(wanted("tag") && { tag: text })];
   const ofKind = useJobs(wanted("kind") && { kind: text });
   const flowsOfKind = useJobs(wanted("kind") && text.length < MAX_NAME_BYTES - 5 && { kind: `flow:${text}` });
@@ -47,14 +47,14 @@ function Results({ text, as }: { text: string; as: string | undefined }): JSX.El
   const leftOutOf = [...new Map(leftOutRecords.map((j) => [j.workflowId, j])).values()];
   const byId = useIds(as ? "" : text);
 
-  const named = [...new Map([...(byId.data?.workflows ?? []), ...distinct([...Object.values(workflows), byNameStart])].map((w) => [w.id, w])).values()];
+  const named = [...new Map([...(byId.data?.workflows ?? []), ...distinct([...Object.values(workflows), byNamePart])].map((w) => [w.id, w])).values()];
   const exact = oncePerFlow([...(byId.data?.jobs ?? []), ...distinct([keyed, tagged])], named);
   const others = oncePerFlow([...exact, ...distinct([byError, byArgs])], named).slice(exact.length);
   const indexed = [...Object.values(workflows), keyed, tagged, ofKind, flowsOfKind] as List<unknown>[];
-  const onlyKind = ofKind.rows.length > 0 && !byId.loading && named.length + exact.length + flowsOfKind.rows.length === 0 && byNameStart.read.data !== undefined && indexed.every((l) => !l.read.loading || l === ofKind);
+  const onlyKind = ofKind.rows.length > 0 && !byId.loading && named.length + exact.length + flowsOfKind.rows.length === 0 && byNamePart.read.data !== undefined && indexed.every((l) => !l.read.loading || l === ofKind);
   useEffect(() => { if (onlyKind) go("/jobs", { q: token("kind", text) }, { replace: true }); }, [onlyKind, text]);
 
-  const all = [...indexed, byNameStart, byArgs, byError] as List<unknown>[];
+  const all = [...indexed, byNamePart, byArgs, byError] as List<unknown>[];
   const failed = all.find((l) => l.read.error);
   const busy = byId.loading || all.some((l) => l.read.loading);
   const jobsLink = (name: "tag" | "unique" | "kind" | "args" | "error", list: List<Job>, words: string): JSX.Element | null => (
@@ -73,9 +73,9 @@ function Results({ text, as }: { text: string; as: string | undefined }): JSX.El
           <p>A row with this text was left out of {leftOutOf.slice(0, ROWS_PER_SECTION).map((j, i) => <>{i > 0 ? ", " : ""}<a href={href(`/workflows/${j.workflowId}`, { view: "account", who: text })}>{j.workflow || "a run"}</a></>)}{leftOutOf.length > ROWS_PER_SECTION ? " and others" : ""}.</p>
         </Notice>
       ) : null}
-      {named.length > 0 || byNameStart.next ? (
-        <Part title="Runs" lists={[workflows.tag, byNameStart]} more={named.length - ROWS_PER_SECTION} links={[
-          workflowsLink("unique", workflows.unique, "All with this unique key"), workflowsLink("tag", workflows.tag, "All with this tag"), workflowsLink("start", byNameStart, "All whose name begins with it"),
+      {named.length > 0 || byNamePart.next ? (
+        <Part title="Runs" lists={[workflows.tag, byNamePart]} more={named.length - ROWS_PER_SECTION} links={[
+          workflowsLink("unique", workflows.unique, "All with this unique key"), workflowsLink("tag", workflows.tag, "All with this tag"), workflowsLink("search", byNamePart, "All with this text in their name or key"),
         ]}>
           {named.length > 0 ? <Table label="Runs" columns={workflowColumns} rows={named.slice(0, ROWS_PER_SECTION)} id={(w) => w.id ?? ""} link={workflowHref} /> : null}
         </Part>
@@ -95,7 +95,7 @@ function Results({ text, as }: { text: string; as: string | undefined }): JSX.El
         <div class="panel empty">
           <h2>Nothing matches</h2>
           <p class="muted">
-            Tags, unique keys and kinds must match exactly, and workflow names match by prefix.{as || hidden ? "" : " No job has this text in its arguments or its error."}
+            No run has this text in its name or unique key. Tags and kinds must match exactly.{as || hidden ? "" : " No job has this text in its arguments or its error."}
             {!as && /^[a-z]+:/i.test(text) ? ` ${text.split(":")[0]}: is not a filter.` : ""}
           </p>
         </div>

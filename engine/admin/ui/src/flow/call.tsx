@@ -17,7 +17,7 @@ import { restartFlow } from "../retries.ts";
 import { href, setQuery } from "../router.ts";
 import { call } from "../rpc.ts";
 import type { Subject } from "./subject.ts";
-import { eventWord, iconOf, isLockCall, lockAnswer, notesOf, stateWord, typeWord } from "./words.ts";
+import { eventWord, iconOf, isLockCall, lockAnswer, notesOf, stateWord, toleratedIn, typeWord } from "./words.ts";
 
 export function Chosen({ c, flow, subject }: { c: FlowCall; flow: FlowServiceGetResponse; subject: Subject }): JSX.Element {
   const { job } = subject;
@@ -34,7 +34,7 @@ export function Chosen({ c, flow, subject }: { c: FlowCall; flow: FlowServiceGet
         <StateBadge state={iconOf(c)}>{stateWord(c)}</StateBadge>
         {c.error ? <pre class="code wrap error-text">{c.error}</pre> : null}
         {notesOf(c).map((n) => <p key={n.tag} class={n.warn ? "warn-text" : "muted"}>{n.text}</p>)}
-        {c.members ? <StackedBar counts={c.members} /> : null}
+        {c.members ? <StackedBar counts={c.members} harmless={toleratedIn(c)} /> : null}
         <div class="row">
           {c.type === "CALL_TYPE_APPROVAL" && !c.finishedAt && isOperator.value ? <a class="button small" href={href("/approvals", { ask: `${job.workflowId}/${c.node}` })}>Decide</a> : null}
           {c.node && !isLockCall(c) ? <a class="button small" href={href(`/${c.members ? "batches" : "jobs"}/${job.workflowId}/${c.node}`)}>Open {c.members ? "batch" : c.target ? "wait" : typeWord(c)}</a> : null}

@@ -14,7 +14,7 @@ import { stateName } from "../state.ts";
 import { Graph } from "./graph.tsx";
 import { foldName } from "./layout.ts";
 import { rowsOf, spanOf, type Row } from "./rows.ts";
-import { eventWord, iconOf, isLockCall, lockAnswer, notesOf, stateWord, typeWord } from "./words.ts";
+import { eventWord, iconOf, isLockCall, lockAnswer, notesOf, stateWord, toleratedIn, typeWord } from "./words.ts";
 
 /** Calls on one page. */
 export const CALLS_PER_PAGE = 500;
@@ -105,7 +105,7 @@ function Answer({ c }: { c: FlowCall }): JSX.Element {
   if (isLockCall(c) && !c.error) return <span class="muted">{lockAnswer(c) || stateWord(c)}</span>;
   return (
     <>
-      {c.members ? <><StackedBar counts={c.members} /><Legend counts={c.members} /></> : null}
+      {c.members ? <><StackedBar counts={c.members} harmless={toleratedIn(c)} /><Legend counts={c.members} harmless={toleratedIn(c)} /></> : null}
       {c.target ? <div><TargetLink to={c.target} /></div> : null}
       {c.recipient || c.address ? <Receiver c={c} /> : null}
       {c.error ? <span class="error-line mono">{firstLine(c.error)}</span> : null}

@@ -8,7 +8,7 @@ import type { Counts, FlowCall } from "../gen/api.ts";
 import { withQuery } from "../router.ts";
 import { stateName, type StateName } from "../state.ts";
 import { arrange, foldName, tallyOf, type Box } from "./layout.ts";
-import { eventWord, notesOf, stateWord, typeWord } from "./words.ts";
+import { eventWord, notesOf, stateWord, toleratedIn, typeWord } from "./words.ts";
 
 const [BOX_WIDTH_PX, BOX_HEIGHT_PX, GAP_X_PX, GAP_Y_PX, MARGIN_PX] = [236, 58, 20, 26, 16];
 const left = (b: Box): number => MARGIN_PX + b.lane * (BOX_WIDTH_PX + GAP_X_PX);
@@ -79,7 +79,7 @@ function Card({ calls, on }: { calls: FlowCall[]; on: boolean }): JSX.Element {
         {note ? <span class={note.warn ? "tag warn" : "tag"}>{note.tag}</span> : first.undo && first.type !== "CALL_TYPE_UNDO" ? <span class="tag">undo</span> : null}
       </span>
       <span class="sub muted clip">{folded ? plural(calls.length, "call") : <About c={first} />}</span>
-      {counts ? <StackedBar counts={counts} class="thin" /> : null}
+      {counts ? <StackedBar counts={counts} harmless={folded ? {} : toleratedIn(first)} class="thin" /> : null}
     </a>
   );
 }

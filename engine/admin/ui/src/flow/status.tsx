@@ -9,10 +9,9 @@ import { ErrorText } from "../components/failure.tsx";
 import { Dismissal } from "../components/history.tsx";
 import { Notice } from "../components/notice.tsx";
 import { Ago, Sentence } from "../components/time.tsx";
-import { capital, millis, plural } from "../format.ts";
+import { capital, millis, nodeLabel, plural } from "../format.ts";
 import { now } from "../clock.ts";
 import type { FlowServiceGetResponse, Job } from "../gen/api.ts";
-import { labelWithItem } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
 import { href, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
@@ -117,7 +116,7 @@ function Cause({ job, shown }: { job: Job; shown: number | undefined }): JSX.Ele
     return id ? (await call("JobService/Get", { id }, s)).job : undefined;
   }).data;
   if (!cause || cause.node === job.node || cause.node === shown) return null;
-  return <> The cause is in <a href={href(`/jobs/${cause.id}`)}>{labelWithItem(cause)}</a>.</>;
+  return <> The cause is in <a href={href(`/jobs/${cause.id}`)}>{nodeLabel(cause)}</a>.</>;
 }
 
 /** The reasons that the notice of a stuck flow has. Those of a child begin with its name in quotes, and are shown with the others. */

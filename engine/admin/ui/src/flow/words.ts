@@ -1,3 +1,4 @@
+import { toleratedIf, type Harmless } from "../components/state.tsx";
 import { isLockKind } from "../format.ts";
 import type { FlowCall, Standing } from "../gen/api.ts";
 import { stateName, wordOf, type StateName } from "../state.ts";
@@ -38,6 +39,11 @@ export function stateWord(c: FlowCall): string {
 export function iconOf(c: FlowCall): StateName {
   const state = stateName(c.state);
   return state === "blocked" ? "scheduled" : state;
+}
+
+/** The failures that a batch or map has tolerated. The engine does not count them for a call that is still open. */
+export function toleratedIn(c: FlowCall): Harmless {
+  return toleratedIf(c.state === "STATE_SUCCEEDED", c.members);
 }
 
 /** What is unusual about a call, the most important first. A warning is something that somebody should check. */

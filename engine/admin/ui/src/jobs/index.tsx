@@ -37,7 +37,7 @@ const meanings: Record<StateName, string> = {
   retryable: "An attempt has failed, and the job waits for the next one. In the API and in SQL, this state is retryable.",
   scheduled: "The job is waiting for its scheduled time, a signal, an approval or another run.",
   blocked: "The job waits for other jobs. Flows that are waiting are listed here too. In the API and in SQL, this state is blocked.",
-  succeeded: "The job has done its work, or somebody has dismissed it.",
+  succeeded: "The job has done its work, or somebody has counted it as succeeded.",
   failed: "The job has no attempts left. It runs again only if somebody retries it.",
   cancelled: "Somebody, or its workflow, has cancelled the job.",
   skipped: "The job does not run, because the outcomes of its dependencies do not meet its condition.",

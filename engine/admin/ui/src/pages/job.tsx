@@ -8,16 +8,16 @@ import { ActionBar, useOffered } from "../components/actions.tsx";
 import { Dismissal, JobHistory } from "../components/history.tsx";
 import { JsonView } from "../components/json.tsx";
 import { Loading, Notice } from "../components/notice.tsx";
-import { nodeHref, Relatives } from "../components/relatives.tsx";
+import { nodeHref, relativeLabel, Relatives } from "../components/relatives.tsx";
 import { At, Sentence } from "../components/time.tsx";
 import { ErrorText, firstLine } from "../components/failure.tsx";
 import { Icon } from "../components/icon.tsx";
 import { token } from "../filter.ts";
 import { Flow } from "../flow.tsx";
-import { kindLabel, millis } from "../format.ts";
+import { kindLabel, millis, nodeLabel } from "../format.ts";
 import { useCopy, useSubject } from "../frame.tsx";
-import type { GetResponse, Job, JobServiceRelativesResponse, Reason, Workflow } from "../gen/api.ts";
-import { isFlow, jobLabel, JobState, keyedLabel, labelWithItem, triesText } from "../jobrow.tsx";
+import type { GetResponse, Job, JobServiceRelativesResponse, Reason, Relative, Workflow } from "../gen/api.ts";
+import { harmlessClass, isFlow, jobLabel, JobState, keyedLabel, triesText } from "../jobrow.tsx";
 import { useLoad, type Loaded } from "../load.ts";
 import { optionFacts } from "../options.ts";
 import { FailedWaiters, TargetFact, TargetLink, useWaiters, Waiters, waitersTitle } from "../otherruns.tsx";
@@ -68,7 +68,7 @@ function PlainJob({ j, around, run }: { j: Job; around: Loaded<JobServiceRelativ
   const graph = graphHref(j, around.data);
   // The ways out stand below the error.
   const failed = state === "failed" && !j.handled;
-  useSubject(labelWithItem(j));
+  useSubject(nodeLabel(j));
   return (
     <>
       <Crumbs j={j} around={around.data} runKey={runKey} />
@@ -83,7 +83,7 @@ function PlainJob({ j, around, run }: { j: Job; around: Loaded<JobServiceRelativ
         </div>
       </div>
       {failed ? (
-        <Notice kind="error">
+        <Notice kind={harmlessClass(j) ? "info" : "error"}>
           <div class="stack tight">
             <p><b>The job failed.</b> {firstLine(j.error)}</p>
             {known ? <ActionBar actions={offered} /> : null}
@@ -95,7 +95,7 @@ function PlainJob({ j, around, run }: { j: Job; around: Loaded<JobServiceRelativ
       {j.handled && caller ? (
         <Notice><p>Its <a href={caller}>flow</a> handled this outcome and continued, so the job is not a problem and cannot be retried alone.</p></Notice>
       ) : null}
-      {isExplained ? <Reasons reasons={shownReasons(why.data?.reasons, state)} workflowId={j.workflowId ?? ""} /> : null}
+      {isExplained ? <Reasons reasons={shownReasons(why.data?.reasons, state)} workflowId={j.workflowId ?? ""} parents={around.data?.before} /> : null}
       <div class="columns side">
         <div class="stack"><MainPanels j={j} /></div>
         <div class="stack"><SidePanels j={j} around={caller && !hasRelatives(around.data) ? undefined : around} /></div>
@@ -112,7 +112,7 @@ function SidePanels({ j, around }: { j: Job; around?: Loaded<JobServiceRelatives
     <>
       <section class="panel" aria-labelledby="facts">
         <header><h2 id="facts">{isFlow(j.kind) ? "Flow" : "Job"}</h2><button type="button" class="quiet small" onClick={copy} aria-label="Copy the id" title="Copy the id (c)"><Icon name="copy" /></button></header>
-        <div class="body"><Facts j={j} /></div>
+        <div class="body"><Facts j={j} parents={around?.data?.before} /></div>
       </section>
       {waiters ? <section class="panel" aria-labelledby="waiters"><header><h2 id="waiters">{waitersTitle(waiters)}</h2></header><Waiters of={waiters} /></section> : null}
       {around ? (
@@ -158,7 +158,7 @@ function MainPanels({ j }: { j: Job }): JSX.Element {
       {flow ? null : history}
       <ProgressAndLog workflowId={j.workflowId!} node={j.node!} running={flow ? !ended(stateName(j.state)) : stateName(j.state) === "running"} job={j} />
       {j.error && !stretches(j).some((s) => firstLine(s.error) === firstLine(j.error))
-        ? <section class="panel" aria-labelledby="error"><header><h2 id="error">{j.state === "STATE_SKIPPED" ? "Why it was skipped" : "Error"}</h2></header><div class="body"><ErrorText text={j.error} /></div></section> : null}
+        ? <section class="panel" aria-labelledby="error"><header><h2 id="error">{j.state === "STATE_SKIPPED" ? "Why it was skipped" : "Error"}</h2></header><div class={`body ${harmlessClass(j) ?? ""}`}><ErrorText text={j.error} /></div></section> : null}
       <Payload title="Arguments" text={j.argsJson} raw={j.args} />
       {j.formerArgs?.length ? (
         <section class="panel" aria-labelledby="former">
@@ -186,7 +186,7 @@ export function LoneFlow({ workflow, view }: { workflow: Workflow; view: JSX.Ele
 
 function actions(j: Job, around: JobServiceRelativesResponse | undefined, runKey: string | undefined, inGraph: boolean): Action[] {
   const state = stateName(j.state);
-  const t = { workflowId: j.workflowId ?? "", node: j.node ?? 1, label: keyedLabel(labelWithItem(j), runKey), state, kind: j.kind, held: isHeld(j, around), trouble: j, inGraph };
+  const t = { workflowId: j.workflowId ?? "", node: j.node ?? 1, label: keyedLabel(nodeLabel(j), runKey), state, kind: j.kind, held: isHeld(j, around), trouble: j, inGraph };
   const [own, forms] = [jobActions(t), formActions(j, inGraph)];
   const retries = (a: Action): boolean => Boolean(a.commands?.[0]?.retry) || a.label.startsWith("Retry");
   const list = [...own.filter(retries), ...forms.filter(retries), ...[...own, ...forms].filter((a) => !retries(a))];
@@ -226,7 +226,7 @@ function Crumbs({ j, around, runKey }: { j: Job; around: JobServiceRelativesResp
 }
 
 /** Why a job is not running, or why it was skipped. */
-function Reasons({ reasons, workflowId }: { reasons: Reason[]; workflowId: string }): JSX.Element | null {
+function Reasons({ reasons, workflowId, parents }: { reasons: Reason[]; workflowId: string; parents: Relative[] | undefined }): JSX.Element | null {
   if (reasons.length === 0) return null;
   return (
     <section class="panel" aria-labelledby="why">
@@ -235,7 +235,7 @@ function Reasons({ reasons, workflowId }: { reasons: Reason[]; workflowId: strin
         {reasons.map((r) => (
           <li key={r.code}>
             <span class="grow"><Sentence text={r.text ?? r.code} runs={r.runs} />
-              {r.nodes?.length ? <span class="muted">: {r.nodes.slice(0, 20).map((n, i) => <>{i > 0 ? ", " : ""}<a href={href(`/workflows/${workflowId}`, { sel: n })}>node {n}</a></>)}{r.nodes.length > 20 ? ` and ${r.nodes.length - 20} more` : ""}</span> : null}
+              {r.nodes?.length ? <span class="muted">: {r.nodes.slice(0, 20).map((n, i) => <>{i > 0 ? ", " : ""}<a href={href(`/workflows/${workflowId}`, { sel: n })}>{relativeLabel(n, parents)}</a></>)}{r.nodes.length > 20 ? ` and ${r.nodes.length - 20} more` : ""}</span> : null}
             </span>
           </li>
         ))}
@@ -254,7 +254,7 @@ function Payload({ title, text, raw }: { title: string; text: string | undefined
   );
 }
 
-function Facts({ j }: { j: Job }): JSX.Element {
+function Facts({ j, parents }: { j: Job; parents: Relative[] | undefined }): JSX.Element {
   const o = j.options ?? {};
   return (
     <dl class="facts">
@@ -270,8 +270,8 @@ function Facts({ j }: { j: Job }): JSX.Element {
       <dt>Created</dt><dd><At at={j.createdAt} /></dd>
       {!(isFlow(j.kind) && j.startedAt) && (millis(j.runAt) ?? 0) > (millis(j.createdAt) ?? 0) + 1000 ? <><dt>Due</dt><dd><At at={j.runAt} /></dd></> : null}
       {j.startedAt ? <><dt>Started</dt><dd><At at={j.startedAt} /></dd></> : null}
-      {j.finishedAt ? <><dt>{j.dismissed ? "Dismissed" : "Ended"}</dt><dd><At at={j.finishedAt} /></dd></> : null}
-      {j.releasedBy ? <><dt>Came after</dt><dd><a href={href(`/workflows/${j.workflowId}`, { sel: j.releasedBy })}>node {j.releasedBy}</a></dd></> : null}
+      {j.finishedAt ? <><dt>{j.dismissed ? "Counted as succeeded" : "Ended"}</dt><dd><At at={j.finishedAt} /></dd></> : null}
+      {j.releasedBy ? <><dt>Came after</dt><dd><a href={href(`/workflows/${j.workflowId}`, { sel: j.releasedBy })}>{relativeLabel(j.releasedBy, parents)}</a></dd></> : null}
       {optionFacts(o).map(([label, text]) => <><dt>{label}</dt><dd>{text}</dd></>)}
       {j.startedBy ? <><dt>Started by</dt><dd><TargetLink to={{ id: j.startedBy, unique: j.startedByUnique ?? "" }} /></dd></> : null}
       {o.tags?.length ? <><dt>Tags</dt><dd class="row">{o.tags.map((t) => <a key={t} class="tag" href={href("/jobs", { q: token("tag", t) })}>{t}</a>)}</dd></> : null}

@@ -10,15 +10,15 @@ import { Table } from "../components/table.tsx";
 import { Took } from "../components/time.tsx";
 import { now, thisInstant } from "../clock.ts";
 import { count, duration, isLockKind, millis, number, short, shortCount } from "../format.ts";
-import type { Count, Minute, Overview, Totals } from "../gen/api.ts";
+import type { Count, Minute, Overview, Totals, Workflow } from "../gen/api.ts";
 import { connection, overview, totals, useView } from "../live.ts";
 import { useLoad } from "../load.ts";
 import { href, param, setQuery, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
-import { choiceWord, type StateName } from "../state.ts";
+import { wordOf, type StateName } from "../state.ts";
 import { workflowColumns, workflowHref } from "../workflowrow.tsx";
 import { FirstJob } from "../first.tsx";
-import { Problems } from "./problems.tsx";
+import { hasProblems, Problems } from "./problems.tsx";
 import { queueColumns } from "./queues.tsx";
 
 export function OverviewPage(): JSX.Element {
@@ -40,24 +40,43 @@ export function OverviewPage(): JSX.Element {
     );
   }
   if (hasSeenNoJob(t)) return <><h1>Overview</h1><FirstJob /></>;
-  const running = (o.running ?? []).filter((w) => !w.flow || !isLockKind(`flow:${w.name}`));
   return (
     <>
       <h1>Overview</h1>
       <Problems o={heldOverview.current ?? o} />
       <Tiles t={t} o={o} />
+      <div {...hold.events}><RecentRuns open={o.running ?? []} openCount={t.workflows} /></div>
       <Throughput o={o} />
       <section class="panel" aria-labelledby="slowest" {...hold.events}>
         <header><h2 id="slowest">Longest waits</h2><a href={href("/queues")}>All queues</a></header>
         {o.slowest?.length ? <Table label="Queues by longest wait" columns={queueColumns(false)} rows={o.slowest} id={(q) => q.name ?? ""} holds /> : <p class="body muted">No jobs are queued.</p>}
       </section>
-      <section class="panel" aria-labelledby="running" {...hold.events}>
-        <header><h2 id="running">Open runs</h2><a href={href("/workflows", { state: "running" })}>All open</a></header>
-        {running.length > 0
-          ? <Table label="Open runs" columns={workflowColumns} rows={running} id={(w) => w.id ?? ""} link={workflowHref} holds />
-          : <p class="body muted">No run is open. <a href={href("/workflows")}>Past runs</a></p>}
-      </section>
     </>
+  );
+}
+
+const RECENT_RUNS = 5;
+
+/** The newest runs, followed by a few older ones that are still open. Open runs have live counts. */
+function RecentRuns({ open, openCount }: { open: Workflow[]; openCount: Count | undefined }): JSX.Element {
+  const read = useLoad("recent runs", (signal) => call("WorkflowService/List", { pageSize: RECENT_RUNS, wholeFlows: true, withCauses: true }, signal), 2500);
+  const live = open.filter((w) => !w.flow || !isLockKind(`flow:${w.name}`));
+  const newest = (read.data?.workflows ?? []).map((w) => (w.finishedAt ? w : { ...w, ...live.find(({ id }) => id === w.id) }));
+  const older = live.filter((w) => !newest.some(({ id }) => id === w.id)).slice(0, RECENT_RUNS);
+  const runs = [...newest, ...older].toSorted((a, b) => (millis(b.createdAt) ?? 0) - (millis(a.createdAt) ?? 0));
+  return (
+    <section class="panel" aria-labelledby="recent">
+      <header>
+        <h2 id="recent">Recent runs</h2>
+        {Number(openCount?.n ?? 0) > 0 ? <a href={href("/workflows", { state: "running" })}>{count(openCount)} open</a> : null}
+        <a href={href("/workflows")}>All runs</a>
+      </header>
+      <Loading of={read}>
+        {() => (runs.length > 0
+          ? <Table label="Recent runs" columns={workflowColumns} rows={runs} id={(w) => w.id ?? ""} link={workflowHref} holds />
+          : <p class="body muted">There are no runs.</p>)}
+      </Loading>
+    </section>
   );
 }
 
@@ -67,29 +86,27 @@ function hasSeenNoJob(t: Totals): boolean {
     .every((c) => Number(c?.n ?? 0) === 0) && !t.queues;
 }
 
+function sumOf(a: Count | undefined, b: Count | undefined): Count {
+  return { n: String(Number(a?.n ?? 0) + Number(b?.n ?? 0)), more: Boolean(a?.more || b?.more) };
+}
+
 function Tiles({ t, o }: { t: Totals; o: Overview }): JSX.Element {
-  const open = o.open ?? [];
-  const minutes = o.minutes ?? [];
-  const tile = (state: StateName, of: Count | undefined, note: string, values: number[]): JSX.Element => (
-    <a class="tile" href={href("/jobs", { state })} title={`${count(of)} ${choiceWord(state)} ${note}`}>
-      <StateBadge state={state}>{choiceWord(state)}</StateBadge>
-      <span class="figure num">{shortCount(of)}</span>
-      <span class="note">{note}</span>
+  const tile = (state: StateName, states: string, of: Count | undefined, note: string, values: number[]): JSX.Element => (
+    <a class="tile" href={href("/jobs", { state: states })} title={`${count(of)} ${wordOf(state)}`}>
+      <StateBadge state={state} />
+      <span class="row"><span class="figure num">{shortCount(of)}</span><span class="note">{note}</span></span>
       <Sparkline values={values} state={state} slots={60} />
     </a>
   );
-  const waiting = (f: (s: NonNullable<Overview["open"]>[number]) => string | undefined): number[] => open.map((s) => Number(f(s) ?? 0));
-  const ended = (f: (m: Minute) => string | undefined): number[] => minutes.map((m) => Number(f(m) ?? 0));
+  const backlog = (...states: ("running" | "available" | "retryable" | "scheduled" | "blocked")[]): number[] => (
+    (o.open ?? []).map((sample) => states.reduce((n, state) => n + Number(sample[state] ?? 0), 0)));
+  const besides = (word: string, of: Count | undefined): string => (Number(of?.n ?? 0) > 0 ? ` · ${shortCount(of)} ${word}` : "");
   return (
     <section class="tiles" aria-label="Jobs by state">
-      {tile("running", t.running, "now", waiting((s) => s.running))}
-      {tile("available", t.available, "now", waiting((s) => s.available))}
-      {tile("retryable", t.retryable, "now", waiting((s) => s.retryable))}
-      {tile("scheduled", t.scheduled, "for a time or signal", waiting((s) => s.scheduled))}
-      {tile("blocked", t.blocked, "for jobs or calls", waiting((s) => s.blocked))}
-      {tile("succeeded", t.succeeded, "in 24 h", ended((m) => m.succeeded))}
-      {tile("failed", t.failed, `in 24 h, ${shortCount(t.unresolved)} failed now`, ended((m) => m.failed))}
-      {tile("cancelled", t.cancelled, "in 24 h", ended((m) => m.cancelled))}
+      {tile("running", "running", t.running, "now", backlog("running"))}
+      {tile("available", "available", t.available, `now${besides("retrying", t.retryable)}`, backlog("available"))}
+      {tile("scheduled", "blocked,scheduled", sumOf(t.blocked, t.scheduled), "for jobs, times or signals", backlog("blocked", "scheduled"))}
+      {tile("succeeded", "succeeded", t.succeeded, `in 24 h${besides("failed", t.failed)}${besides("cancelled", t.cancelled)}`, (o.minutes ?? []).map((m) => Number(m.succeeded ?? 0)))}
     </section>
   );
 }
@@ -115,7 +132,8 @@ function Throughput({ o }: { o: Overview }): JSX.Element {
         </span>
         {chosen ? <a class="button small" href={withQuery({ from: null, to: null })}><Icon name="close" />Selected range</a> : null}
       </header>
-      <div class="body">
+      {/* The statistics do not know which failures were tolerated, so all are grey unless something is failing. */}
+      <div class={hasProblems(o) ? "body" : "body harmless"}>
         {chosen ? <History from={from} to={to} /> : span in spanLengthsMs ? <History span={span} /> : <Now o={o} />}
       </div>
     </section>

@@ -23,6 +23,11 @@ import { workflowHref, WorkflowName } from "../workflowrow.tsx";
 /** Problems that are shown before somebody asks for all. */
 const INITIAL_PROBLEMS = 6;
 
+/** Whether something is failing, or may be. Tolerated failures do not count. */
+export function hasProblems(o: Overview): boolean {
+  return Boolean(o.failedRuns?.length || o.problemsIncomplete) || (o.problems ?? []).some((p) => !isTolerated(p.failures));
+}
+
 /** What is wrong, in the engine's order. The failed runs come first. */
 export function Problems({ o }: { o: Overview }): JSX.Element {
   const runs = o.failedRuns ?? [];
@@ -40,10 +45,10 @@ export function Problems({ o }: { o: Overview }): JSX.Element {
       {ofRuns.length > 0 ? <Fold class="fold tolerated" name="causes" summary="The failures of these runs, by cause">{table("Problems of failed runs", ofRuns)}</Fold> : null}
       {all.length > 0 ? table("Problems", open ? all : all.slice(0, INITIAL_PROBLEMS)) : null}
       {o.problemsIncomplete ? <p class="body" role="status">The search for problems reached a limit, so other problems and failed runs may be missing. See All failures.</p> : null}
-      {serious.length + runs.length === 0 && !o.problemsIncomplete ? <p class="body muted">Nothing is failing, closed or waiting for a worker.</p> : null}
+      {hasProblems(o) ? null : <p class="body muted">Nothing is failing, closed or waiting for a worker.</p>}
       {isOperator.value ? outages(serious.filter((p) => p.type === "PROBLEM_TYPE_FAILURES")).map((out) => <OutageRetry key={out.uses} of={out} />) : null}
       {tolerated.length > 0 ? (
-        <Fold class="fold tolerated" name="tolerated" summary={toleratedSummary(tolerated)}>
+        <Fold class="fold tolerated harmless" name="tolerated" summary={toleratedSummary(tolerated)}>
           {table("Tolerated failures", tolerated)}
         </Fold>
       ) : null}
@@ -57,9 +62,10 @@ export function Problems({ o }: { o: Overview }): JSX.Element {
   );
 }
 
+/** A capped number is omitted, because it would contradict the exact counts of the runs. */
 function toleratedSummary(groups: Problem[]): string {
-  const failures = plural(groups.reduce((n, p) => n + Number(p.count?.n ?? 0), 0), "tolerated failure");
-  return groups.some((p) => p.count?.more) ? `At least ${failures}` : failures;
+  if (groups.some((p) => p.count?.more)) return "Tolerated failures";
+  return plural(groups.reduce((n, p) => n + Number(p.count?.n ?? 0), 0), "tolerated failure");
 }
 
 function idOf(p: Problem): string {

@@ -42,7 +42,7 @@ export function WorkflowsPage(): JSX.Element {
         <NameFilter value={text} label="Name or key, created:2h or tag:urgent" set={search} />
         <Chips tokens={chips} remove={(t) => setQuery({ [t.name]: null, page: null })} />
         {state === "" && text === "" && chips.length === 1 ? <TagActions tag={tag} /> : null}
-        <NewRowsButton list={list} word="workflow" />
+        <NewRowsButton list={list} word="run" />
       </div>
       <Loading of={list.read} wrong={wrong}>
         {() => (list.rows.length === 0 && !list.next

@@ -36,6 +36,7 @@ export function fateWord(name: FateName): string {
 
 /** How a time went: how its run is doing, or else its fate. */
 export function outcomeOf(f: Fire): { word: string; icon: string; colour: StateName } {
+  if (f.onHold) return { word: "on hold", icon: stateIcons.failed, colour: "failed" };
   if (f.state) {
     const word = stateName(f.state);
     return { word, icon: stateIcons[word], colour: word };

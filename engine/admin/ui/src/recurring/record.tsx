@@ -12,7 +12,7 @@ import { useList } from "../page.ts";
 import { href, param, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
 import type { PastSpan } from "./backfill.tsx";
-import { fateName, fateOf, fates, fireId, lateness, timesOf } from "./fates.ts";
+import { fateName, fateOf, fates, fireId, lateness, outcomeOf, timesOf } from "./fates.ts";
 import { FateBadge, When } from "./parts.tsx";
 
 /** What became of the times of a schedule, newest first. */
@@ -27,7 +27,7 @@ export function FireRecord({ name, zone, backfill }: { name: string; zone: strin
   const columns: Column<Fire>[] = [
     { head: "Time", class: "bare", cell: (f) => <Times f={f} zone={zone} /> },
     { head: "Status", class: "bare", cell: (f) => <FateBadge fate={f.fate} /> },
-    { head: "Outcome", class: "bare", cell: (f) => (f.state ? <><StateBadge state={f.state} />{f.outOfDate ? <> <span class="tag warn">out of date</span></> : null}</> : null) },
+    { head: "Outcome", class: "bare", cell: (f) => (f.state ? <><StateBadge state={outcomeOf(f).colour}>{outcomeOf(f).word}</StateBadge>{f.outOfDate ? <> <span class="tag warn">out of date</span></> : null}</> : null) },
     { head: "Late", class: "num", cell: (f) => lateness(f) || null },
     { head: "Run", cell: (f) => (f.workflowId ? <a class="mono" href={href(`/workflows/${f.workflowId}`)}>{shortId(f.workflowId)}</a> : null) },
     { head: "Reason", class: "bare whole", cell: (f) => (f.error ? <span class="error-line mono">{firstLine(f.error)}</span> : f.reason || null) },

@@ -55,12 +55,17 @@ export function reveal(c: Camera, r: Rect, screen: Extent, margins: { x: number;
   return { k: c.k, x: axis(c.x, r.x, r.w, screen.w, margins.x), y: axis(c.y, r.y, r.h, screen.h, margins.y) };
 }
 
+/** The camera that shows all of a picture, and fills a wide screen with a small one. */
+export function wholeCamera(all: Rect, screen: Extent): Camera {
+  return fit(all, screen, 24, Math.min(MAX_INITIAL_ZOOM, Math.max(1, screen.w / ORDINARY_SCREEN_PX)));
+}
+
 /**
  * The camera with which a picture opens. It shows all of it if that is legible. Otherwise it shows as many of the
  * important cards as fit at a legible size, or the left end if there are none.
  */
 export function initialCamera(all: Rect, cards: readonly Rect[], importantCards: readonly Rect[], screen: Extent, legibleZoom = 0.5): Camera {
-  const whole = fit(all, screen, 24, Math.min(MAX_INITIAL_ZOOM, Math.max(1, screen.w / ORDINARY_SCREEN_PX)));
+  const whole = wholeCamera(all, screen);
   if (whole.k >= legibleZoom) return whole;
   // A part is shown large enough for long names. A low picture, such as a chain, has room to be larger.
   const partZoom = Math.max(Math.min(0.9, 1.5 * legibleZoom), Math.min(0.85, (screen.h - 64) / Math.max(1, all.h)));

@@ -4,10 +4,10 @@ import type { JSX } from "preact";
 import { now } from "../clock.ts";
 import { duration, short } from "../format.ts";
 import { targetHref, targetRun } from "../otherruns.tsx";
-import { stateIcons, wordOf, type StateName } from "../state.ts";
+import { stateIcons, wordOf, type StateName, type Tone } from "../state.ts";
 import { CARD_PADDING_PX, FOLD_ARROW_PX } from "./arrange.ts";
 import { CARD_H, CARD_W, type Card, type Rect } from "./graph.ts";
-import { contentsText, describeCard, durationOfCard, hasEnded, markOf, needsRepair, stateShares, statusNotes, type CardStatus } from "./status.ts";
+import { contentsText, describeCard, durationOfCard, hasEnded, isHarmless, markOf, needsRepair, sharesOf, statusNotes, type CardStatus } from "./status.ts";
 import type { Detail } from "./plane.ts";
 import type { PlannedWork } from "./preview.ts";
 import type { Difference } from "./names.ts";
@@ -49,7 +49,7 @@ function CardButton(p: Props): JSX.Element {
   const isStacked = card.size > 1 || card.folded;
   const classes = {
     [card.isBox ? "box" : "card"]: true, folded: card.folded, chosen: p.chosen, dim: p.dim, critical: p.critical, open: p.open,
-    broken: status.state === "failed" && needsRepair(status), outdated: status.isOutOfDate, runs: planned, repeats: planned?.repeats,
+    broken: status.state === "failed" && needsRepair(status), harmless: isHarmless(status), outdated: status.isOutOfDate, runs: planned, repeats: planned?.repeats,
   };
   return (
     <g
@@ -71,9 +71,10 @@ function CardButton(p: Props): JSX.Element {
   );
 }
 
-function plannedText({ jobs, repeats, isConditional }: PlannedWork): string {
+function plannedText({ jobs, repeats, isConditional, isUpperBound }: PlannedWork): string {
   if (isConditional) return `may repeat ${short(jobs)}`;
-  return [repeats > 0 && `repeat ${short(repeats)}`, jobs > repeats && `run ${short(jobs - repeats)}`].filter(Boolean).join(", ");
+  const upTo = isUpperBound ? "up to " : "";
+  return [repeats > 0 && `repeat ${upTo}${short(repeats)}`, jobs > repeats && `run ${upTo}${short(jobs - repeats)}`].filter(Boolean).join(", ");
 }
 
 /** The badge covers the bar at the bottom of its card. A long text shrinks, so that it does not reach the next card. */
@@ -171,20 +172,19 @@ export function StateMark({ state, x, y, size }: { state: StateName; x: number; 
 
 /** Counts as shares of a bar. */
 export function Bar({ status, x, y, w, h }: { status: CardStatus; x: number; y: number; w: number; h: number }): JSX.Element {
-  const parts = status.counts.total > 0 ? stateShares(status.counts) : [{ state: status.state, from: 0, to: 1 }];
   return (
     <>
-      {parts.map((s) => {
+      {sharesOf(status).map((s) => {
         const from = Math.min(s.from * w, w - 2);
         const width = Math.max(2, (s.to - s.from) * w - (s.to < 1 ? 1 : 0));
-        return <rect key={s.state} class="part" data-state={s.state} x={round(x + from)} y={y} width={round(width)} height={h} rx={h < 12 ? h / 2.5 : 4} fill={fillOf(s.state)} />;
+        return <rect key={s.tone} class="part" data-state={s.tone} x={round(x + from)} y={y} width={round(width)} height={h} rx={h < 12 ? h / 2.5 : 4} fill={fillOf(s.tone)} />;
       })}
     </>
   );
 }
 
 /** Cancelled and skipped are patterns, not colours alone. */
-export function fillOf(s: StateName): string | undefined {
+export function fillOf(s: Tone): string | undefined {
   return s === "cancelled" ? "url(#wf-hatched)" : s === "skipped" ? "url(#wf-dotted)" : undefined;
 }
 

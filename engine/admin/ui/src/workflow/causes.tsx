@@ -1,5 +1,5 @@
 // Why the jobs of a run, a batch or a card have failed or are waiting, as the engine groups them.
-import type { JSX } from "preact";
+import type { ComponentChildren, JSX } from "preact";
 import { isOperator } from "../access.ts";
 import { errorOfGroup } from "../components/failure.tsx";
 import { Fold } from "../components/fold.tsx";
@@ -9,10 +9,10 @@ import { capital, count, kindLabel, number, plural } from "../format.ts";
 import type { Batch, BatchServiceFailuresResponse, FailureGroup, WaitingJobs } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { isTolerated } from "../outages.ts";
-import { href, withQuery, type Query } from "../router.ts";
+import { href, param, withQuery, type Query } from "../router.ts";
 import { call } from "../rpc.ts";
 import { tally } from "../state.ts";
-import type { Model } from "./model.ts";
+import { harmlessFailures, hasOnlyHarmlessFailures, type Model } from "./model.ts";
 
 /** A part of a run: a batch with its inner batches, a card, or with neither the whole run. A card is named by its first node. */
 export interface Part {
@@ -62,7 +62,7 @@ export function batchLabel(b: Batch): string {
 export const CAUSES_IN_HEADER = 3;
 
 /** At most few lines of causes, each with its count and a link to its jobs. Tolerated failures follow as one collapsed line. */
-export function CauseList({ of, part, few }: { of: Causes; part: Part; few: number }): JSX.Element {
+export function CauseList({ of, model, part, few }: { of: Causes; model: Model; part: Part; few: number }): JSX.Element {
   const { groups = [], groupsTotal = 0, more: isPartial } = of ?? {};
   const [tolerated, others] = [groups.filter(isTolerated), groups.filter((g) => !isTolerated(g))];
   const list = (all: FailureGroup[]): JSX.Element | null => {
@@ -70,44 +70,64 @@ export function CauseList({ of, part, few }: { of: Causes; part: Part; few: numb
     const shown = all.slice(0, total > few ? few - 1 : few);
     return all.length === 0 ? null : (
       <ul class="wf-causes" aria-label="Failures by cause">
-        {shown.map((g) => <Cause key={`${g.kind} ${g.error}`} of={g} part={part} />)}
+        {shown.map((g) => <Cause key={`${g.kind} ${g.error}`} of={g} model={model} part={part} />)}
         {total > few ? <li><a href={withQuery(jobsQuery(part, { state: "failed" }))}>and {plural(total - shown.length, "more cause")}</a></li> : null}
       </ul>
     );
   };
-  const summary = plural(tolerated.reduce((n, g) => n + Number(g.tolerated), 0), "tolerated failure");
+  // The groups may be capped, but the count of a whole run is exact.
+  const ofRun = part.batch || part.card !== undefined ? 0 : harmlessFailures(model).tolerated;
   const isCut = groupsTotal > groups.length || tolerated.some((g) => g.jobs?.more);
+  const summary = ofRun === 0 && isCut ? "Tolerated failures" : plural(ofRun || tolerated.reduce((n, g) => n + Number(g.tolerated), 0), "tolerated failure");
   return (
     <>
       {list(others)}
-      {isPartial ? <p class="muted">Not all failed jobs were read.</p> : null}
-      {tolerated.length > 0 ? <Fold name="tolerated" class="fold wf-waiters" summary={isCut ? `At least ${summary}` : summary}>{list(tolerated)}</Fold> : null}
+      {isPartial && !hasOnlyHarmlessFailures(model) ? <p class="muted">Not all failed jobs were read.</p> : null}
+      {tolerated.length > 0 ? <Fold name="tolerated" class="fold wf-waiters" summary={summary}>{list(tolerated)}</Fold> : null}
     </>
   );
 }
 
-function Cause({ of: g, part }: { of: FailureGroup; part: Part }): JSX.Element {
+/** The name of a job that has a card of its own. */
+function nameOnCard(model: Model, node: number | undefined): string | undefined {
+  return node ? model.scene?.graph.cards.find((c) => c.node === node)?.label : undefined;
+}
+
+function Cause({ of: g, model, part }: { of: FailureGroup; model: Model; part: Part }): JSX.Element {
   const error = errorOfGroup(g) || g.error || "(no text)";
   const isSingle = g.jobs?.n === "1" && !g.jobs.more;
-  const link = isSingle ? { sel: g.example?.split("/")[1], fold: null } : jobsQuery(part, { state: "failed", kind: g.kind, like: g.error });
+  const node = g.example?.split("/")[1];
+  const name = isSingle ? nameOnCard(model, Number(node)) : undefined;
+  const link = isSingle ? { sel: node, fold: null } : jobsQuery(part, { state: "failed", kind: g.kind, like: g.error });
   return (
     <li>
-      <a class="num nowrap" href={withQuery(link)}><b>{count(g.jobs)}</b> × {kindLabel(g.kind)}{g.tolerated && !isTolerated(g) ? ` (${number(g.tolerated)} tolerated)` : ""}</a>
+      <a class="num nowrap" href={withQuery(link)}>{name ?? <><b>{count(g.jobs)}</b> × {kindLabel(g.kind)}</>}{g.tolerated && !isTolerated(g) ? ` (${number(g.tolerated)} tolerated)` : ""}</a>
       <span class={isTolerated(g) ? "grow clip mono muted" : "grow clip mono wf-err"} title={error}>{error}</span>
     </li>
   );
 }
 
-/** What the jobs that could run next are waiting for. A question or a signal has the way to answer it. */
-export function WaitingList({ id, of, few }: { id: string; of: WaitingJobs[] | undefined; few: number }): JSX.Element | null {
+const isApprovalWait = (w: WaitingJobs): boolean => w.kind === "heddle.approval";
+const needsPerson = (w: WaitingJobs): boolean => w.state === "STATE_FAILED" || isApprovalWait(w);
+
+/** What the jobs that could run next are waiting for. Holds and approvals come first, and a link shows the reasons beyond the first few. */
+export function WaitingList({ id, model, of, few }: { id: string; model: Model; of: WaitingJobs[] | undefined; few: number }): JSX.Element | null {
   if (!of?.length) return null;
-  return <ul class="wf-causes" aria-label="Why jobs are waiting">{of.slice(0, few).map((w) => <Waiting key={`${w.kind} ${w.state}`} id={id} of={w} />)}</ul>;
+  const showsAll = param("waits") === "all";
+  const shown = of.toSorted((a, b) => Number(needsPerson(b)) - Number(needsPerson(a))).slice(0, showsAll ? undefined : few);
+  const toggle = of.length > few ? <a class="nowrap" href={withQuery({ waits: showsAll ? null : "all" })}>{showsAll ? "Show fewer" : plural(of.length - few, "more reason")}</a> : null;
+  return (
+    <ul class="wf-causes" aria-label="Why jobs are waiting">
+      {shown.map((w) => <Waiting key={`${w.kind} ${w.state}`} id={id} model={model} of={w}>{w === shown.at(-1) ? toggle : null}</Waiting>)}
+    </ul>
+  );
 }
 
-function Waiting({ id, of: w }: { id: string; of: WaitingJobs }): JSX.Element {
+function Waiting({ id, model, of: w, children }: { id: string; model: Model; of: WaitingJobs; children: ComponentChildren }): JSX.Element {
   const jobs = Number(w.jobs ?? 0);
-  const isApproval = w.kind === "heddle.approval";
-  const label = w.state === "STATE_FAILED" ? "On hold" : isApproval ? (jobs === 1 ? "Needs approval" : `Needs ${number(jobs)} approvals`) : `${number(jobs)} × ${kindLabel(w.kind)}`;
+  const isApproval = isApprovalWait(w);
+  const name = (jobs === 1 && nameOnCard(model, w.node)) || `${number(jobs)} × ${kindLabel(w.kind)}`;
+  const label = w.state === "STATE_FAILED" ? "On hold" : isApproval ? (jobs === 1 ? "Needs approval" : `Needs ${number(jobs)} approvals`) : name;
   const text = capital((w.reasons ?? []).map((r) => r.text).join("; "));
   return (
     <li>
@@ -115,6 +135,7 @@ function Waiting({ id, of: w }: { id: string; of: WaitingJobs }): JSX.Element {
       <a class="num nowrap" href={withQuery({ sel: w.node, fold: null })}>{isApproval ? <b>{label}</b> : label}</a>
       <span class="grow wf-reason" title={text}><Sentence text={text} runs={w.reasons?.flatMap((r) => r.runs ?? [])} /></span>
       {isApproval && isOperator.value ? <a class="button small" href={href("/approvals", { ask: `${id}/${w.node}` })}>Decide</a> : null}
+      {children}
     </li>
   );
 }

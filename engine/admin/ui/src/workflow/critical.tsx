@@ -2,7 +2,7 @@
 import type { JSX } from "preact";
 import { useMemo } from "preact/hooks";
 import { thisInstant } from "../clock.ts";
-import { duration, nodeLabel, plural } from "../format.ts";
+import { duration, nodeLabels, plural } from "../format.ts";
 import type { PathStep, Workflow } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { call } from "../rpc.ts";
@@ -52,7 +52,7 @@ function Summary({ run, steps, more }: { run: Workflow | undefined; steps: reado
   const [ran, before] = [all.reduce((n, s) => n + s.ran, 0), all.reduce((n, s) => n + s.before, 0)];
   const longest = [...all].sort((a, b) => b.ran + b.before - a.ran - a.before).slice(0, 3).filter((s) => s.ran + s.before > 0);
   const blamed = longest.map((s) => blamedFor(s, steps));
-  const names = withoutShared([...blamed, ...all.map((s) => s.step)].map(nodeLabel).slice(0, 50));
+  const names = withoutShared(nodeLabels([...blamed, ...all.map((s) => s.step)].slice(0, 50)));
   if (steps.length === 0) return <p class="wf-note">No job has been released yet, so there is no critical path.</p>;
   return (
     <div class="wf-note wf-critical">

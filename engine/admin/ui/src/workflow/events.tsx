@@ -6,14 +6,14 @@ import { firstLine } from "../components/failure.tsx";
 import { Icon } from "../components/icon.tsx";
 import { StateIcon } from "../components/state.tsx";
 import { deedOf, noteOf, wasDone } from "../deeds.ts";
-import { dateTime, millis, nodeLabel } from "../format.ts";
+import { dateTime, millis, nodeLabels } from "../format.ts";
 import type { Event } from "../gen/api.ts";
 import { useList } from "../page.ts";
 import { param, setQuery, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
 import type { StateName } from "../state.ts";
 import { chosen } from "./choice.ts";
-import type { Model } from "./model.ts";
+import { isHarmlessNode, type Model } from "./model.ts";
 import { isInternal } from "./records.ts";
 
 /** What a job is after an attempt that did not finish it. */
@@ -27,6 +27,8 @@ export function EventsView({ id, model }: { id: string; model: Model }): JSX.Ele
     return { rows: (a.events ?? []).filter((e) => onlyChosenNode || e.error || !isInternal(e)), next: a.nextPageToken ?? "" };
   }, (e) => `${e.at} ${e.what} ${e.node ?? 0} ${e.attempt ?? 0}`, model.running ? 2500 : 15_000);
   const paths = new Map((model.workflow?.batches ?? []).map((b) => [b.node ?? 0, b.path]));
+  const labels = nodeLabels(list.rows.map((r) => r.row));
+  const nameOf = ({ node: n }: Event, i: number): string => (n ? paths.get(n) || labels[i]! : model.workflow?.name || "workflow");
   return (
     <div class="wf-view wf-list">
       <div class="row">
@@ -38,7 +40,7 @@ export function EventsView({ id, model }: { id: string; model: Model }): JSX.Ele
           <div class="panel">
             {list.rows.length === 0 ? <p class="empty muted">Nothing is recorded {onlyChosenNode ? "for this node" : "yet"}.</p> : (
               <ol class="wf-events" aria-label="Events">
-                {list.rows.map(({ row: e }, i) => <Line key={`${e.at} ${i}`} e={e} path={paths.get(e.node ?? 0)} workflow={model.workflow?.name || "workflow"} previous={list.rows[i - 1]?.row} chosen={node !== undefined && e.node === node} />)}
+                {list.rows.map(({ row: e }, i) => <Line key={`${e.at} ${i}`} e={e} name={nameOf(e, i)} harmless={Boolean(e.node && (e.error || e.state === "STATE_FAILED")) && isHarmlessNode(model, { node: e.node ?? 0 }, e.kind)} previous={list.rows[i - 1]?.row} chosen={node !== undefined && e.node === node} />)}
               </ol>
             )}
             <Pager list={list} csv="events" />
@@ -49,15 +51,14 @@ export function EventsView({ id, model }: { id: string; model: Model }): JSX.Ele
   );
 }
 
-function Line({ e, path, workflow, previous, chosen: on }: { e: Event; /** Of a batch. */ path: string | undefined; workflow: string; previous: Event | undefined; chosen: boolean }): JSX.Element {
+function Line({ e, name, harmless, previous, chosen: on }: { e: Event; name: string; harmless: boolean; previous: Event | undefined; chosen: boolean }): JSX.Element {
   const at = millis(e.at);
   const text = at === undefined ? "" : dateTime(at, true);
   const before = previous && millis(previous.at) !== undefined ? dateTime(millis(previous.at)!, true) : "";
   const sameDay = text.slice(0, 10) === before.slice(0, 10);
   const icon = e.what === "submitted" ? "plus" : deedOf(e)?.icon;
-  const name = path || (e.node ? nodeLabel(e) : workflow);
   return (
-    <li class={on ? "on" : ""}>
+    <li class={`${on ? "on" : ""} ${harmless ? "harmless" : ""}`}>
       <time class="num muted" dateTime={e.at} title={text}>{sameDay ? <span class="wf-day">{text.slice(0, 11)}</span> : text.slice(0, 11)}{sameDay ? text.slice(11, 23) : text.slice(11)}</time>
       <span class="wf-icon">{icon ? <Icon name={icon} /> : <StateIcon state={e.what === "attempt" ? stateAfterAttempt[e.how ?? ""] ?? "retryable" : e.state} />}</span>
       <span class="wf-said">
@@ -78,7 +79,7 @@ function describeEvent(e: Event): string {
     case "submitted": return "was submitted";
     case "attempt": return `attempt ${e.attempt ?? 0} ${e.how === "snoozed" ? "was snoozed" : e.how === "released" ? "was handed back" : e.how === "lost" ? "was lost with its worker" : e.how === "timeout" ? "took too long" : e.how || "ended"}`;
     case "ended": return word === "succeeded" && !e.attempt && !e.worker && !e.kind?.startsWith("heddle.") ? "counts as succeeded" // dismissed
-      : `${state}${e.attempt && e.attempt > 1 ? ` after ${e.attempt} attempts` : ""}`;
+      : `${state}${e.attempt && e.attempt > 1 ? ` (attempt ${e.attempt})` : ""}`;
     case "batch ended": return state;
     case "workflow ended": return state;
   }

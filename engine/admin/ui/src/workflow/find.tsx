@@ -13,7 +13,7 @@ import { stateName, type StateName } from "../state.ts";
 import { cardOf, choiceOf, choose, chosen, itemQuery, shownItem, writeChoice, type Choice } from "./choice.ts";
 import type { Graph } from "./graph.ts";
 import { CARD_OPTIONS } from "../plan.ts";
-import type { Scene } from "./model.ts";
+import { isHarmlessNode, type Scene } from "./model.ts";
 import { mosaicOf } from "./mosaic.ts";
 import { partsOf, trimmed, withoutShared } from "./names.ts";
 import { isInternal } from "./records.ts";
@@ -78,7 +78,7 @@ export function Finder({ id, scene }: { id: string; scene: Scene }): JSX.Element
         <ul id="wf-matches" role="listbox" aria-label="Jobs that match" hidden={listed.length === 0}>
           {listed.map((m, i) => (
             <li key={writeChoice(m.choice)} id={`wf-match-${i}`} role="option" aria-selected={i === place} title={m.name} onClick={() => pick(m)}>
-              <StateIcon state={m.state} /><Name text={names[i]!} /><span class="muted num clip">{m.note}</span>
+              <StateIcon state={m.state} harmless={m.state === "failed" && isHarmlessNode({ scene }, m.choice)} /><Name text={names[i]!} /><span class="muted num clip">{m.note}</span>
             </li>
           ))}
         </ul>
@@ -138,7 +138,7 @@ function useMatches(id: string, scene: Scene, sought: string, active: boolean): 
       { choice: choiceOf(c), name: c.label, note: c.size > 1 ? `×${number(c.size)}` : c.isBatch ? "batch" : "", state: scene.statuses[c.index]!.value.state })),
     ...(index.data?.batches ?? []).filter((b) => has(b.name)).map(({ node = 0, name = "", state }): Match => (
       { choice: { node }, name, note: "batch", state: stateName(state), item: node })),
-    ...(index.data?.jobs ?? []).filter((job) => !isInternal(job) && has(nodeLabel(job), job.kind)).map((job) => ofJob(job, "")),
+    ...(index.data?.jobs ?? []).filter((job) => !isInternal(job) && has(nodeLabel(job), job.kind, job.name ? "" : `${job.batchPath}/${job.kind} ${job.node}`)).map((job) => ofJob(job, job.name ? "" : job.argsStart ?? "")),
     ...(answered?.jobs ?? []).map((job) => ofJob(job, job.name === sought ? "" : job.argsStart ?? "")),
   ];
   const seen = new Set<string | null>();

@@ -2,6 +2,7 @@
 import { computed, type ReadonlySignal } from "@preact/signals";
 import type { JSX } from "preact";
 import { useLayoutEffect, useMemo } from "preact/hooks";
+import { LongName } from "../components/longname.tsx";
 import { workflowLive } from "../live.ts";
 import { param, setQuery, withQuery } from "../router.ts";
 import { cardOf, chosen, numbersIn } from "./choice.ts";
@@ -87,7 +88,7 @@ export function Trail({ shown }: { shown: ShownLevel }): JSX.Element | null {
   return (
     <nav class="wf-trail" aria-label="Folds">
       <ol class="crumbs">
-        {steps.map((step, i) => <li key={i}>{i < shown.trail.length ? <a href={withQuery(toScreen(pathTo(i)))}>{step.label}</a> : <b aria-current="location">{step.label}</b>}</li>)}
+        {steps.map((step, i) => <li key={i}>{i < shown.trail.length ? <a href={withQuery(toScreen(pathTo(i)))}><LongName text={step.label} /></a> : <b aria-current="location"><LongName text={step.label} /></b>}</li>)}
       </ol>
       <span class="muted clip grow" title="The names of these cards begin with this">{head && !head.endsWith(steps.at(-1)!.label) ? `${head}…` : ""}</span>
       {shown.foldable ? <a href={withQuery(toScreen(all ? "" : ALL))}>{all ? "Fold" : "Unfold all"}</a> : null}

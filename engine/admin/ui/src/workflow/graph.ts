@@ -71,7 +71,7 @@ export interface Graph {
   into: number[][];
   /** Cards that stand in each box. */
   inside: number[][];
-  /** How far groups were merged: "", "rank and kind", "rank". */
+  /** How far groups were merged: "", "rank and kind", "rank", or "batch" if the stages are omitted. */
   merged: string;
   groups: number;
 }

@@ -16,7 +16,7 @@ import { useCriticalPath } from "./critical.tsx";
 import { saveSvg } from "./export.tsx";
 import { Finder } from "./find.tsx";
 import { closeFold, openFold, Trail, useShownLevel, type ShownLevel } from "./folds.tsx";
-import { initialCamera, readCamera } from "./camera.ts";
+import { initialCamera, readCamera, wholeCamera } from "./camera.ts";
 import { useCameraInAddress } from "./cameraaddress.ts";
 import { bounds, reachableCards, cardInDirection, isInBox, type Arrow, type Card, type Edge, type Graph, type Rect } from "./graph.ts";
 import { wholeGraph, type GraphPart } from "./level.ts";
@@ -30,6 +30,12 @@ import { plannedWorkOf } from "./preview.ts";
 import { routeEdges } from "./route.ts";
 import { rectsWithOpenCards, type Size } from "./spread.ts";
 
+/** What the graph omits, by how far the engine has merged its cards. */
+const mergeNotes: Record<string, string> = {
+  rank: "This graph is so long that consecutive jobs share a card. To see a job with its own edges, find it by its name.",
+  batch: "This run is so large that its stages are omitted. The cards show its batches, and count all of their jobs.",
+};
+
 export function GraphView({ id, model }: { id: string; model: Model }): JSX.Element {
   const only = parseChoice(param("only"));
   const node = only?.card === undefined ? only?.node ?? 0 : 0;
@@ -42,14 +48,11 @@ export function GraphView({ id, model }: { id: string; model: Model }): JSX.Elem
   const side = param("side");
   const part = useMemo(() => (centre ? { cards: sideOf(whole.graph, centre, side, node > 0), kept: centre.index } : wholeGraph), [whole, centre, side]);
   useIsolationForHighlight();
-  const g = model.scene?.graph;
+  const mergeNote = mergeNotes[model.scene?.graph.merged ?? ""];
   return (
     <div class="wf-view">
-      {node > 0 || centre ? <Isolated label={centre?.label ?? `node ${number(node)}`} more={lineage.more} /> : g?.merged === "rank" ? (
-        <div class="wf-note" role="note">
-          <Icon name="info" />
-          <span>This graph is so long that consecutive jobs share a card. To see a job with its own edges, find it by its name.</span>
-        </div>
+      {node > 0 || centre ? <Isolated label={centre?.label ?? `node ${number(node)}`} more={lineage.more} /> : mergeNote ? (
+        <div class="wf-note" role="note"><Icon name="info" /><span>{mergeNote}</span></div>
       ) : null}
       {node > 0 && read.error ? <Failure error={read.error} retry={read.reload} /> : null}
       {!whole ? (read.error ? null : <p class="loading" role="status">Loading…</p>)
@@ -151,20 +154,31 @@ function Picture({ id, whole, shown, model, lineage, toFocus }: Props & { shown:
 
   const cardsShown = (): Rect[] => rects.filter((_, n) => !graph.cards[n]!.isBox);
 
-  // The camera is first placed when the size of the stage is known. It is placed again if that size changes before
-  // the user has done anything, as when a warning appears above it.
+  // The camera is first placed when the size of the stage is known. Until the user moves it, it follows the sizes of the
+  // stage and the graph: an open panel or a warning takes room away, and a producer adds cards.
   const camera = param("cam");
   const hasPlacedCamera = useRef(false);
+  const isFitted = useRef(false);
+  const showsWhole = (): boolean => isFitted.current && !plane.wasMovedByUser;
   const { w, h } = plane.screen.value;
   useLayoutEffect(() => plane.attach(stage.current!), [plane]);
   const untouched = useCameraInAddress(plane, camera, hasPlacedCamera);
   useLayoutEffect(() => {
-    if (w === 0 || (hasPlacedCamera.current && (!untouched.current || camera !== "" || planned.size > 0))) return;
+    if (w === 0) return;
+    const [isFirst, wasFitted] = [!hasPlacedCamera.current, isFitted.current];
     hasPlacedCamera.current = true;
-    const addressCamera = readCamera(camera, plane.screen.value);
-    if (addressCamera) plane.set(addressCamera);
-    else plane.showInitialView(graphBounds, cardsShown(), selected ? [rects[selected.index]!] : activeCardRects(scene, rects), shown.path === "all" ? undefined : LEGIBLE_ZOOM);
-  }, [w, h]);
+    isFitted.current = false;
+    const isOpening = isFirst || untouched.current;
+    const isAimed = camera !== "" || plane.wasMovedByUser || (planned.size > 0 && !wasFitted) || (open.size > 0 && !isOpening);
+    if (isAimed && !isFirst) return;
+    const addressCamera = readCamera(camera, { w, h });
+    if (addressCamera) return plane.set(addressCamera);
+    const fitted = wholeCamera(graphBounds, { w, h });
+    isFitted.current = fitted.k >= (wasFitted ? MIN_REFIT_ZOOM : MIN_WHOLE_ZOOM);
+    if (isFitted.current) plane[isOpening ? "set" : "fly"](fitted);
+    else if (isOpening) plane.showInitialView(graphBounds, cardsShown(), selected ? [rects[selected.index]!] : activeCardRects(scene, rects), shown.path === "all" ? undefined : LEGIBLE_ZOOM);
+    else if (selected) plane.reveal(rects[selected.index]!);
+  }, [w, h, graphBounds.w, graphBounds.h]);
   useLayoutEffect(() => plane.camera.subscribe(({ x, y, k }) => {
     world.current?.setAttribute("transform", `translate(${x} ${y}) scale(${k})`);
     if (overlay.current) overlay.current.style.transform = `translate(${x}px, ${y}px) scale(${k})`;
@@ -191,14 +205,15 @@ function Picture({ id, whole, shown, model, lineage, toFocus }: Props & { shown:
     const opened = now.open.length > previousChoice.current.open.length;
     if (selected && hasPlacedCamera.current && opened && open.has(selected.index) && plane.camera.peek().k < 0.75) plane.show(rects[selected.index]!);
     // A dot of a mosaic brings itself into view: only the mosaic knows where it lies.
-    else if (selected && hasPlacedCamera.current && (now.sel !== previousChoice.current.sel || opened) && !isDot(selected, sel, open)) plane.reveal(rects[selected.index]!);
+    else if (selected && hasPlacedCamera.current && (now.sel !== previousChoice.current.sel || opened) && !isDot(selected, sel, open) && !showsWhole()) plane.reveal(rects[selected.index]!);
     previousChoice.current = now;
   }, [param("sel"), openParam]);
 
   // The highlighted cards come into view.
   useEffect(() => {
     const places = [...highlighted].map((n) => rects[n]!);
-    if (places.length > 0 && !(untouched.current && camera)) plane.fly(initialCamera(bounds(places), places, [], plane.screen.peek(), planned.size > 0 ? 0.3 : 0.16));
+    if (places.length === 0 || (untouched.current && camera) || showsWhole()) return;
+    plane.fly(initialCamera(bounds(places), places, [], plane.screen.peek(), planned.size > 0 ? 0.3 : 0.16));
   }, [highlighted.size > 0, planned.size]);
 
   const focus = (group: number): void => {
@@ -271,11 +286,11 @@ function Picture({ id, whole, shown, model, lineage, toFocus }: Props & { shown:
     { key: "f", label: "Show the whole graph", run: () => plane.fit(graphBounds) },
   ]);
 
-  const clicked = useRef(false);
+  // The first click of a double click may move the picture or open a fold, so the second would hit another card.
+  const clickedGroup = useRef<number>(undefined);
   const onClick = (e: MouseEvent): void => {
-    // The second half of a double click on a fold would hit a card of the next screen.
-    if (!(e.target instanceof Element) || (e.detail > 1 && !clicked.current)) return;
-    clicked.current = true;
+    if (!(e.target instanceof Element) || e.detail > 1) return;
+    clickedGroup.current = undefined;
     const mini = e.target.closest<SVGElement>("[data-node]");
     const box = e.target.closest<SVGElement>("[data-group]");
     if (mini) {
@@ -284,13 +299,13 @@ function Picture({ id, whole, shown, model, lineage, toFocus }: Props & { shown:
     } else if (box) {
       const group = Number(box.dataset["group"]);
       if (graph.cards[group]!.folded) return openFold(shown, graph.cards[group]!);
+      clickedGroup.current = group;
       choose(choiceOf(graph.cards[group]!));
       box.focus({ preventScroll: true });
     } else if (e.target.closest("[data-still], .wf-open") === null) choose(undefined);
   };
-  const onDouble = (e: MouseEvent): void => {
-    const box = e.target instanceof Element ? e.target.closest<SVGElement>("[data-group]") : null;
-    if (box && clicked.current) openOrClose(Number(box.dataset["group"]));
+  const onDouble = (): void => {
+    if (clickedGroup.current !== undefined) openOrClose(clickedGroup.current);
   };
 
   const parentLabels = useMemo(() => graph.into.map((edges) => edges.map((e) => graph.cards[graph.edges[e]!.from]!.label)), [graph]);
@@ -330,7 +345,11 @@ function Picture({ id, whole, shown, model, lineage, toFocus }: Props & { shown:
   );
 }
 
-/** The zoom from which the labels of a screen can be read. */
+/** A graph opens whole if that needs no smaller zoom than this. The cards' names can still be read then. */
+const MIN_WHOLE_ZOOM = 0.45;
+/** A graph that is shown whole stays so down to this zoom, because losing a part of it is worse than small names. */
+const MIN_REFIT_ZOOM = 0.28;
+/** The zoom for a part of a larger graph, from which all texts on the cards can be read. */
 const LEGIBLE_ZOOM = 0.72;
 
 /** Whether the choice is a member of an open card that shows its members as dots. */

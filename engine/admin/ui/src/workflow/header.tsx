@@ -12,7 +12,7 @@ import { Icon } from "../components/icon.tsx";
 import { token } from "../filter.ts";
 import { useCopy, useSubject } from "../frame.tsx";
 import { Ago, ExecutionTime } from "../components/time.tsx";
-import { keyOfRun, number, perSecondText as paceText, plural, scheduledTime, shortId } from "../format.ts";
+import { dateTime, keyOfRun, millis, number, perSecondText as paceText, plural, scheduledTime, shortId } from "../format.ts";
 import type { Batch, Workflow } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { FailedWaiters, useWaiters, Waiters, waitersTitle } from "../otherruns.tsx";
@@ -22,10 +22,10 @@ import { OutOfDate } from "../outofdate.tsx";
 import { call } from "../rpc.ts";
 import { href, withQuery } from "../router.ts";
 import { tally } from "../state.ts";
-import { countEnded, harmlessFailuresOf } from "./status.ts";
+import { countEnded } from "./status.ts";
 import { Repaired, WorkflowState } from "../workflowrow.tsx";
 import { areResolved, batchLabel, CAUSES_IN_HEADER, CauseList, jobsQuery, toleranceText, useCauses, WaitingList, type Causes } from "./causes.tsx";
-import type { Model } from "./model.ts";
+import { harmlessFailures, type Model } from "./model.ts";
 import { RateMeter } from "./rate.ts";
 
 export function Header({ id, model }: { id: string; model: Model }): JSX.Element {
@@ -57,8 +57,8 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
           <span class="row wf-id"><code class="clip" title={id}>{shortId(id)}</code><button type="button" class="quiet small" onClick={copy} aria-label="Copy the id" title="Copy the id (c)"><Icon name="copy" /></button></span>
           {w?.tags?.map((tag) => <a key={tag} class="tag clip" href={href("/find", { q: token("tag", tag) })}>{tag}</a>)}
           {w?.schedule ? <span>from <a href={href("/recurring/schedule", { name: w.schedule })}>the schedule {w.schedule}</a></span> : null}
-          {w ? <span>submitted <Ago at={w.createdAt} /></span> : null}
-          {w ? <span>{model.running ? "open for" : "took"} <ExecutionTime of={w} /></span> : null}
+          {w && !model.running ? <span>submitted <Ago at={w.createdAt} /></span> : null}
+          {w ? <span title={`Submitted ${dateTime(millis(w.createdAt) ?? 0)}`}>{model.running ? "open for" : "took"} <ExecutionTime of={w} /></span> : null}
           {w ? <Repaired of={w} /> : null}
           {model.running ? <Speed id={id} workflow={w} /> : null}
           <TimeLeft of={forecast} />
@@ -71,52 +71,50 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
       {w ? <OutOfDate of={w} hrefOf={(node) => withQuery({ sel: node, fold: null })} /> : null}
       {waiters ? <Fold name="waiters" class="wf-waiters" summary={waitersTitle(waiters)}><Waiters of={waiters} /></Fold> : null}
       {w ? <FailedWaiters of={w} /> : null}
-      {w?.paused ? null : <WaitingList id={id} of={forecast?.waiting} few={ROWS_SHOWN} />}
+      {w?.paused ? null : <WaitingList id={id} model={model} of={forecast?.waiting} few={1} />}
       <Holds of={forecast} few={1} lead="Held back by " onlyNow />
     </header>
   );
-}
-
-/** The run's failed jobs that need no repair, as its cards count them. */
-function harmlessFailures({ scene }: Model): ReturnType<typeof harmlessFailuresOf> {
-  return harmlessFailuresOf(scene?.graph.cards.filter((c) => !c.isBatch).map((c) => scene.statuses[c.index]!.value) ?? []);
 }
 
 /** The progress of a run. Each count leads to its jobs. */
 export function JobCounts({ model }: { model: Model }): JSX.Element {
   const of = model.workflow?.jobs;
   const t = tally(of);
+  const harmless = harmlessFailures(model);
   return (
     <div class="row wf-counts">
-      <span class="num"><b>{number(countEnded(t))}</b> <span class="muted">of {plural(t.total, "job")}</span></span>
-      <StackedBar counts={of} />
-      <Legend counts={of} harmless={harmlessFailures(model)} link={(s) => withQuery(jobsQuery({}, { state: s }))} />
+      {model.running ? <span class="num"><b>{number(countEnded(t))}</b> <span class="muted">of {plural(t.total, "job")}</span></span> : null}
+      <StackedBar counts={of} harmless={harmless} />
+      <Legend counts={of} harmless={harmless} link={(s) => withQuery(jobsQuery({}, { state: s }))} />
     </div>
   );
 }
 
-/** The batches and the waiting jobs that the header has room for. */
-const ROWS_SHOWN = 3;
+/** The batches that the header has room for. */
+const BATCHES_SHOWN = 3;
 
-/** The failures of a run by cause, under the verdict of its batches. Those of a run that has succeeded take one line. */
+/** The failures of a run by cause, under the verdict of its batches. Tolerated failures take one line. */
 function Failures({ model, root, causes }: { model: Model; root: Batch | undefined; causes: Causes }): JSX.Element | null {
-  const failed = Number(model.workflow?.jobs?.failed ?? 0);
   const hasFailed = model.state === "failed";
-  const list = <CauseList of={causes} part={{}} few={CAUSES_IN_HEADER} />;
-  if (!hasFailed && (causes?.groups ?? []).every(isTolerated)) return list;
+  const hasCauses = !(causes?.groups ?? []).every(isTolerated);
+  const list = <CauseList of={causes} model={model} part={{}} few={CAUSES_IN_HEADER} />;
+  if (!hasFailed && !hasCauses) return list;
   const batches = [...(root ? [root] : []), ...(model.workflow?.batches ?? [])];
   const judged = batches.filter((b) => (b.toleranceCount || b.tolerancePercent || b.failedFast) && Boolean(b.members?.failed || b.members?.cancelled) && b.state !== "STATE_SUCCEEDED");
   return (
     <Notice kind={hasFailed ? "error" : "warn"}>
-      <p>
-        <b>{hasFailed ? `The workflow failed${areResolved(causes) ? ", and somebody has resolved that" : ""}.` : `${plural(failed, "job")} failed${model.running ? " so far" : ""}.`}</b>
-        {judged.slice(0, ROWS_SHOWN).map((b) => (
-          <> {b.node ? <a href={withQuery({ sel: b.node, fold: null })}>{batchLabel(b)}</a> : "The run"}: {toleranceText(b, model)}{b.stopped ? `, ${number(b.stopped)} stopped` : ""}{b.failedProducers ? ", and its producer did not succeed" : ""}.</>
-        ))}
-        {judged.length > ROWS_SHOWN ? " Other batches have failures too." : ""}
-        {causes?.resolved ? ` ${plural(Number(causes.resolved), "failure")} resolved.` : ""}
-      </p>
-      {causes ? list : <p><a href={withQuery(jobsQuery({}, { state: "failed,cancelled" }))}>List the failed and cancelled jobs</a></p>}
+      {judged.length > 0 || causes?.resolved ? (
+        <p>
+          {judged.slice(0, BATCHES_SHOWN).map((b) => (
+            <>{b.node ? <a href={withQuery({ sel: b.node, fold: null })}>{batchLabel(b)}</a> : "The run"}: {toleranceText(b, model)}{b.stopped ? `, ${number(b.stopped)} stopped` : ""}{b.failedProducers ? ", and its producer did not succeed" : ""}. </>
+          ))}
+          {judged.length > BATCHES_SHOWN ? "Other batches have failures too. " : ""}
+          {causes?.resolved ? `${plural(Number(causes.resolved), "failure")} resolved.` : ""}
+        </p>
+      ) : null}
+      {hasCauses ? null : <p><a href={withQuery(jobsQuery({}, { state: "failed,cancelled" }))}>List the failed and cancelled jobs</a></p>}
+      {list}
     </Notice>
   );
 }

@@ -2,6 +2,7 @@
 import type { JSX } from "preact";
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { Failure, Notice } from "../components/notice.tsx";
+import { LongName } from "../components/longname.tsx";
 import { StateIcon } from "../components/state.tsx";
 import { clock, dateTime, day, duration, millis, number, plural, short } from "../format.ts";
 import { useSubject } from "../frame.tsx";
@@ -12,6 +13,7 @@ import { ended, stateName, wordOf, type StateName } from "../state.ts";
 import { CARD_OPTIONS } from "../plan.ts";
 import { withoutShared } from "./names.ts";
 import { cellsOf, cellsOfCalls, changeOf, needsRetries, rowsOfRuns, stateOfCell, durationOfCell, summaryOfRun, type Cell, type Change, type Result } from "./runs.ts";
+import { isHarmless } from "./status.ts";
 
 const MAX_RUNS = 20;
 const MAX_CALLS = 400;
@@ -26,6 +28,7 @@ interface Run {
   id: string;
   at: number;
   state: StateName;
+  isOnHold?: boolean | undefined;
   /** It changes when the run is retried. */
   version: string;
   /** These are set once the run has been read. */
@@ -70,11 +73,11 @@ export function History({ of, current }: { of: Source; current?: string }): JSX.
 async function listRuns(of: Source, signal: AbortSignal): Promise<Run[]> {
   if ("name" in of) {
     const { workflows = [] } = await call("WorkflowService/List", { name: of.name, pageSize: MAX_RUNS, wholeFlows: true }, signal);
-    return workflows.map((w) => ({ id: w.id ?? "", at: millis(w.fireTime ?? w.createdAt) ?? 0, state: stateName(w.state), version: `${w.state} ${w.finishedAt}` }))
+    return workflows.map((w) => ({ id: w.id ?? "", at: millis(w.fireTime ?? w.createdAt) ?? 0, state: stateName(w.state), isOnHold: w.onHold, version: `${w.state} ${w.onHold} ${w.finishedAt}` }))
       .sort((a, b) => b.at - a.at); // a backfill starts its runs late
   }
   const { fires = [] } = await call("ScheduleService/Runs", { name: of.schedule, fates: ["FATE_STARTED"], pageSize: MAX_RUNS }, signal);
-  return fires.filter((f) => f.workflowId && f.state).map((f) => ({ id: f.workflowId!, at: millis(f.at) ?? 0, state: stateName(f.state), version: f.state! }));
+  return fires.filter((f) => f.workflowId && f.state).map((f) => ({ id: f.workflowId!, at: millis(f.at) ?? 0, state: stateName(f.state), isOnHold: f.onHold, version: `${f.state} ${f.onHold}` }));
 }
 
 /**
@@ -120,6 +123,8 @@ async function readRun(run: Run, signal: AbortSignal): Promise<Run> {
 interface Mark extends Result {
   /** How many of its failures are tolerated. */
   tolerated?: number;
+  /** None of its failures is red. */
+  isHarmless?: boolean;
   /** How many attempts have failed and were repeated. */
   retries?: number;
   /** The same in words. */
@@ -135,13 +140,13 @@ function markOf(cell: Cell | undefined, run: Run): Mark {
   const [retries, tolerated] = [cell.retries ?? 0, state === "succeeded" || (state !== "failed" && cell.status.tolerated) ? cell.status.toleratedJobs ?? counts.failed : 0];
   const outcome = tolerated > 0 ? `${wordOf(state)} with ${plural(tolerated, "tolerated failure")}`
     : counts.total > 1 && counts.failed > 0 ? `${number(counts.failed)} of ${number(counts.total)} failed` : wordOf(state);
-  return { state, took, retries, tolerated, needsRetries: needsRetries(cell), includesRetries: needsRetries(cell) && cell.runTime === undefined, text: textOf(outcome, took, retries), sel: cell.sel };
+  return { state, took, retries, tolerated, isHarmless: isHarmless(cell.status), needsRetries: needsRetries(cell), includesRetries: needsRetries(cell) && cell.runTime === undefined, text: textOf(outcome, took, retries), sel: cell.sel };
 }
 
 /** The mark of a whole run. Its time is that of its current execution. */
-function markOfRun({ state, took, isInParts, cells = [] }: Run): Mark {
+function markOfRun({ state, isOnHold, took, isInParts, cells = [] }: Run): Mark {
   const retries = cells.reduce((sum, cell) => sum + (cell.retries ?? 0), 0);
-  return { state, took, includesRetries: isInParts || cells.some(needsRetries), text: textOf(wordOf(state), took, retries) };
+  return { state: isOnHold ? "failed" : state, took, includesRetries: isInParts || cells.some(needsRetries), text: textOf(isOnHold ? "on hold" : wordOf(state), took, retries) };
 }
 
 function textOf(outcome: string, took: number | undefined, retries: number): string {
@@ -206,13 +211,13 @@ function Grid({ runs, current }: { runs: Run[]; current: string | undefined }): 
               const last = row.marks.findLast((mark) => mark.took !== undefined || mark.state === "skipped");
               return (
                 <tr key={`${r === 0} ${row.name}`}>
-                  <th scope="row" title={row.name}>{row.label.split(/(?<=[._/])/).map((piece) => <>{piece}<wbr /></>)}<Verdict change={changes[r]} runs={runs} /></th>
+                  <th scope="row" title={row.name} class={last?.isHarmless ? "harmless" : undefined}><LongName text={row.label} /><Verdict change={changes[r]} runs={runs} /></th>
                   {row.marks.map((mark, c) => {
                     const text = `${row.label}, ${dateTime(runs[c]!.at)}: ${mark.text}`;
                     return (
                       <td key={runs[c]!.id} class={runs[c]!.id === current ? "on" : ""}>
                         <a
-                          href={href(`/workflows/${runs[c]!.id}`, { sel: mark.sel })} title={text} aria-label={text} data-place={`${r},${c}`} data-state={mark.state}
+                          href={href(`/workflows/${runs[c]!.id}`, { sel: mark.sel })} title={text} aria-label={text} data-place={`${r},${c}`} data-state={mark.state} class={mark.isHarmless ? "harmless" : undefined}
                           tabIndex={r === tabRow && c === tabColumn ? 0 : -1} onFocus={() => { setPlace([r, c]); setPointed(text); }} onPointerEnter={() => setPointed(text)}
                         >
                           {mark.took === undefined ? null : <i style={{ height: `${Math.max(8, (100 * mark.took) / longest)}%` }} />}

@@ -3,8 +3,9 @@ import { batchActions } from "../actions.ts";
 import { now } from "../clock.ts";
 import { ActionBar } from "../components/actions.tsx";
 import { Holds, TimeLeft, useForecast } from "../components/forecast.tsx";
+import { LongName } from "../components/longname.tsx";
 import { Failure } from "../components/notice.tsx";
-import { Legend, StackedBar, StateBadge, StateIcon } from "../components/state.tsx";
+import { Legend, StackedBar, StateBadge, StateIcon, toleratedIf } from "../components/state.tsx";
 import { At, Took } from "../components/time.tsx";
 import { duration, number, perSecondText, plural } from "../format.ts";
 import { useLoad } from "../load.ts";
@@ -13,11 +14,11 @@ import { param, withQuery } from "../router.ts";
 import { stateName, tally } from "../state.ts";
 import { ProgressAndLog } from "../told.tsx";
 import { areResolved, batchLabel, jobsQuery, toleranceText, useCauses, WaitingList } from "./causes.tsx";
-import { itemQuery, shownItem } from "./choice.ts";
+import { chosen, itemQuery, shownItem } from "./choice.ts";
 import { FirstJobs } from "./jobs.tsx";
 import { ReasonList, RelativeList, Isolate, NodeLink, InspectorSection } from "./inspect_parts.tsx";
 import { countEnded, durationOfCard } from "./status.ts";
-import { shownBatch, type Model } from "./model.ts";
+import { isHarmlessNode, shownBatch, type Model } from "./model.ts";
 
 export function InspectBatch({ id, node, model }: { id: string; node: number; model: Model }): JSX.Element {
   const read = useLoad(`batch ${id} ${node}`, (s) => call("BatchService/Get", { workflowId: id, node }, s), model.running ? 1500 : 5000);
@@ -33,6 +34,8 @@ export function InspectBatch({ id, node, model }: { id: string; node: number; mo
   const held = (b.hold ?? false) && state === "failed" && (data.after ?? []).some((r) => !r.fired && !r.died);
   const status = model.scene?.statuses[model.scene.graph.cards.findIndex((c) => c.node === node)]?.value;
   const took = status && durationOfCard(status, () => now.value);
+  const areFailuresHarmless = state === "succeeded" || isHarmlessNode(model, { ...chosen(), node });
+  const harmless = areFailuresHarmless && status?.resolvedJobs && !status.toleratedJobs ? { resolved: t.failed } : toleratedIf(areFailuresHarmless, b.members);
   const { reasons = [] } = data;
   const actions = batchActions({
     workflowId: id, node, label, state, failed: t.failed + (b.failedProducers ?? 0), cancelled: t.cancelled, open: b.open ?? false, held, isResolved: areResolved(causes),
@@ -41,22 +44,22 @@ export function InspectBatch({ id, node, model }: { id: string; node: number; mo
   return (
     <>
       <div class="wf-what">
-        <h2>{b.name || label}</h2>
-        <p class="row"><StateBadge state={b.state} paused={Boolean(data.batch?.workflowPaused) && !b.finishedAt} />{held ? <span class="tag warn">held</span> : null}{model.workflow?.outOfDate?.includes(node) ? <span class="tag">out of date</span> : null}</p>
-        {b.path && b.path !== b.name ? <p class="wf-inside muted">{b.path}</p> : null}
+        <h2><LongName text={b.name || label} /></h2>
+        <p class="row"><StateBadge state={b.state} harmless={areFailuresHarmless} paused={Boolean(data.batch?.workflowPaused) && !b.finishedAt} />{held ? <span class="tag warn">on hold</span> : null}{model.workflow?.outOfDate?.includes(node) ? <span class="tag">out of date</span> : null}</p>
+        {b.path && b.path !== b.name ? <p class="wf-inside muted"><LongName text={b.path} /></p> : null}
       </div>
       <div class="row">
         <ActionBar small label={`Actions on ${label}`} actions={actions} />
         <Isolate node={node} />
         {model.scene && !status && shownItem() !== node ? <a class="button small" href={withQuery(itemQuery(node, { node }))}>Show its graph</a> : null}
       </div>
-      <ReasonList reasons={reasons} />
+      <ReasonList reasons={reasons} parents={data.before} />
       <InspectorSection title="Members" count={`${number(countEnded(t))} of ${number(t.total)}`}>
-        <StackedBar counts={b.members} />
-        <Legend counts={b.members} link={(s) => withQuery(jobsQuery(part, { state: s }))} />
+        <StackedBar counts={b.members} harmless={harmless} />
+        <Legend counts={b.members} harmless={harmless} link={(s) => withQuery(jobsQuery(part, { state: s }))} />
         <p class="row muted">{data.rate ? <span class="num">{perSecondText(data.rate)} per second</span> : null}<TimeLeft of={forecast} /></p>
       </InspectorSection>
-      {forecast?.waiting?.length ? <InspectorSection title="Why jobs are waiting"><WaitingList id={id} of={forecast.waiting} few={5} /></InspectorSection> : null}
+      {forecast?.waiting?.length ? <InspectorSection title="Why jobs are waiting"><WaitingList id={id} model={model} of={forecast.waiting} few={5} /></InspectorSection> : null}
       {forecast?.holds?.length ? <InspectorSection title="Holding it up"><Holds of={forecast} few={5} /></InspectorSection> : null}
       <ProgressAndLog workflowId={id} node={node} running={state === "running"} />
       {param("view") === "table" ? null : <InspectorSection title="Jobs"><FirstJobs id={id} model={model} part={part} /></InspectorSection>}
@@ -75,7 +78,13 @@ export function InspectBatch({ id, node, model }: { id: string; node: number; mo
       {data.nested?.length ? (
         <InspectorSection title="Batches inside" count={`${number(data.nested.length)}${data.nested.length < 1000 ? "" : "+"}`}>
           <ul class="wf-nodes">
-            {data.nested.slice(0, 50).map((n) => <li key={n.node}><StateIcon state={n.state} /><NodeLink node={n.node ?? 0}>{n.name || `batch ${n.node}`}</NodeLink><StackedBar counts={n.items ?? n.members} class="thin" /></li>)}
+            {data.nested.slice(0, 50).map(({ node: inner = 0, name, state: outcome, members, items = members }) => (
+              <li key={inner}>
+                <StateIcon state={outcome} harmless={areFailuresHarmless} />
+                <NodeLink node={inner}>{name || `batch ${inner}`}</NodeLink>
+                <StackedBar counts={items} harmless={toleratedIf(areFailuresHarmless || outcome === "STATE_SUCCEEDED", items)} class="thin" />
+              </li>
+            ))}
           </ul>
           {data.nested.length > 50 ? <p class="muted">The first 50 are shown.</p> : null}
         </InspectorSection>

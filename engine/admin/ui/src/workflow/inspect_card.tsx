@@ -1,4 +1,5 @@
 import type { JSX } from "preact";
+import { LongName } from "../components/longname.tsx";
 import { StateIcon } from "../components/state.tsx";
 import { kindLabel, number } from "../format.ts";
 import { setQuery } from "../router.ts";
@@ -9,7 +10,7 @@ import { canOpen } from "./graphview.tsx";
 import { MergedBatches, StageItems } from "./inspect_items.tsx";
 import { InspectorSection } from "./inspect_parts.tsx";
 import { FirstJobs } from "./jobs.tsx";
-import { countEnded } from "./status.ts";
+import { countEnded, isHarmless } from "./status.ts";
 import type { Model, Scene } from "./model.ts";
 import { chosenStates, toggleState } from "./opened.tsx";
 
@@ -29,7 +30,7 @@ export function InspectCard({ id, card, model, scene }: { id: string; card: Card
     <div class="wf-states" role="group" aria-label="Show only">
       {states.filter((s) => t[s] > 0 || shown.has(s)).map((s) => (
         <button key={s} type="button" class={shown.has(s) ? "small on" : "small"} aria-pressed={shown.has(s)} onClick={() => toggleState(s)}>
-          <StateIcon state={s} /><span class="num">{number(t[s])}</span> {choiceWord(s)}
+          <StateIcon state={s} harmless={isHarmless(status)} /><span class="num">{number(t[s])}</span> {choiceWord(s)}
         </button>
       ))}
     </div>
@@ -39,7 +40,7 @@ export function InspectCard({ id, card, model, scene }: { id: string; card: Card
     return (
       <>
         <div class="wf-what">
-          <h2>{card.label}</h2>
+          <h2><LongName text={card.label} /></h2>
           <p class="muted">{number(card.isBatch ? card.size : scene.graph.cards[card.box]!.size)} items. Select one to see its graph.</p>
         </div>
         <div class="wf-part">
@@ -52,7 +53,7 @@ export function InspectCard({ id, card, model, scene }: { id: string; card: Card
   return (
     <>
       <div class="wf-what">
-        <h2>{card.label}</h2>
+        <h2><LongName text={card.label} /></h2>
         <p class="muted">{number(card.size)} {card.kind ? <>jobs of kind <b>{kindLabel(card.kind)}</b></> : "nodes"} in the same place in the graph</p>
       </div>
       {actions}

@@ -1,9 +1,11 @@
 // The items behind a stage or a merged batch, with the failed ones first. Each leads to its own graph.
 import type { JSX } from "preact";
 import { firstLine } from "../components/failure.tsx";
+import { LongName } from "../components/longname.tsx";
 import { Failure } from "../components/notice.tsx";
-import { StackedBar, StateIcon } from "../components/state.tsx";
+import { StackedBar, StateIcon, toleratedIf } from "../components/state.tsx";
 import type { Batch, MembersResponse, State } from "../gen/api.ts";
+import { harmlessClass } from "../jobrow.tsx";
 import { useLoad, type Loaded } from "../load.ts";
 import { CARD_OPTIONS } from "../plan.ts";
 import { withQuery } from "../router.ts";
@@ -15,7 +17,7 @@ import type { Card } from "./graph.ts";
 import { filterOfPart, ListLinks, readFirstJobs } from "./jobs.tsx";
 import type { Model } from "./model.ts";
 import { chosenStates } from "./opened.tsx";
-import type { CardStatus } from "./status.ts";
+import { isHarmless, type CardStatus } from "./status.ts";
 
 const MAX_JOBS_SHOWN = 20;
 const MAX_BATCHES_SHOWN = 100;
@@ -42,10 +44,10 @@ export function StageItems({ id, card, model }: Props): JSX.Element {
       <ReadStatus read={read} />
       {read.data?.rows.length === 0 ? <p class="muted">No job matches.</p> : null}
       <ul class="wf-nodes wf-items">
-        {read.data?.rows.map(({ node = 0, batch = 0, batchPath, name, state, error }) => (
-          <li key={node}>
+        {read.data?.rows.map(({ node = 0, batch = 0, batchPath, name, state, error }, i) => (
+          <li key={node} class={harmlessClass(read.data!.rows[i]!)}>
             <StateIcon state={state} />
-            <a href={withQuery(itemQuery(batch, { ...part, node }))}>{batchPath || `batch ${batch}`}{name && name !== card.label ? <span class="muted"> {name}</span> : null}</a>
+            <a href={withQuery(itemQuery(batch, { ...part, node }))}><LongName text={batchPath || `batch ${batch}`} />{name && name !== card.label ? <span class="muted"> {name}</span> : null}</a>
             {error && (state === "STATE_FAILED" || state === "STATE_RETRYABLE") ? <span class="mono wf-err" title={firstLine(error)}>{firstLine(error)}</span> : null}
           </li>
         ))}
@@ -79,9 +81,9 @@ export function MergedBatches({ id, card, model, status }: Props & { status: Car
       <ul class="wf-nodes">
         {read.data?.map(({ node = 0, name, state, items, members }) => (
           <li key={node}>
-            <StateIcon state={state} />
+            <StateIcon state={state} harmless={isHarmless(status)} />
             <a class="clip" href={withQuery(itemQuery(node, { card: card.first, node }))}>{name || `batch ${node}`}</a>
-            <StackedBar counts={items ?? members} class="thin" />
+            <StackedBar counts={items ?? members} harmless={toleratedIf(state === "STATE_SUCCEEDED" || isHarmless(status), items ?? members)} class="thin" />
           </li>
         ))}
       </ul>

@@ -7,11 +7,13 @@ import { ErrorText } from "../components/failure.tsx";
 import { Dismissal, JobHistory } from "../components/history.tsx";
 import { Icon } from "../components/icon.tsx";
 import { JsonView } from "../components/json.tsx";
+import { LongName } from "../components/longname.tsx";
 import { Failure } from "../components/notice.tsx";
+import { relativeLabel } from "../components/relatives.tsx";
 import { token } from "../filter.ts";
 import { duration, keyOfRun, kindLabel, millis, nodeLabel } from "../format.ts";
 import type { Job, Relative } from "../gen/api.ts";
-import { isFlow, jobHref, jobLabel, JobState, keyedLabel, labelWithItem, triesText } from "../jobrow.tsx";
+import { harmlessClass, isFlow, jobHref, jobLabel, JobState, keyedLabel, triesText } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
 import { TargetFact } from "../otherruns.tsx";
 import { needsExplanation, shownReasons } from "../reasons.ts";
@@ -19,12 +21,11 @@ import { call } from "../rpc.ts";
 import { href } from "../router.ts";
 import { ended, stateName } from "../state.ts";
 import { ProgressAndLog } from "../told.tsx";
-import type { Card } from "./graph.ts";
 import { InspectBatch } from "./inspect_batch.tsx";
 import { ReasonList, RelativeList, EnclosingBatches, Isolate, NodeLink, InspectorSection } from "./inspect_parts.tsx";
 import type { Model } from "./model.ts";
 
-export function InspectJob({ id, node, model, card }: { id: string; node: number; model: Model; card: Card | undefined }): JSX.Element {
+export function InspectJob({ id, node, model }: { id: string; node: number; model: Model }): JSX.Element {
   const name = `${id}/${node}`;
   const read = useLoad(`job ${name}`, async (s) => (await call("JobService/Get", { id: name }, s)).job ?? {}, model.running ? 1500 : 5000);
   const job = read.data;
@@ -32,7 +33,7 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
   const isExplained = job !== undefined && needsExplanation(job);
   const relatives = useLoad(state ? `relatives ${name} ${state}` : "", (s) => call("JobService/Relatives", { id: name }, s));
   const explanation = useLoad(isExplained ? `explain ${name} ${state}` : "", (s) => call("JobService/Explain", { id: name }, s), 4000);
-  const label = !job ? "" : card?.node === 0 ? nodeLabel(job) : labelWithItem(job);
+  const label = job ? nodeLabel(job) : "";
   const isHeld = state === "failed" && (relatives.data?.after ?? []).some((r) => !r.fired && !r.died);
   const isInFlow = Boolean(model.workflow?.flow) || (relatives.data?.around ?? []).some((b) => b.flow);
   const actions = useOffered(
@@ -42,19 +43,18 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
   if (read.error?.code === "not_found" && !job) return <InspectBatch id={id} node={node} model={model} />;
   if (!job || !state) return read.error ? <Failure error={read.error} retry={read.reload} /> : <p class="loading" role="status">Loading…</p>;
   const took = millis(job.startedAt) !== undefined ? Math.max(0, (millis(job.finishedAt) ?? now.value) - millis(job.startedAt)!) : undefined;
-  const nameOfParent = (node: number): string => nodeLabel(relatives.data?.before?.find((r) => r.node === node) ?? { node });
   const shownError = job.stuck?.error || job.error;
   const reasons = isExplained ? shownReasons(explanation.data?.reasons, state) : [];
   const hasNoReasons = reasons.length === 0 && Boolean(explanation.data ?? explanation.error);
   return (
     <>
       <div class="wf-what">
-        <h2>{job.name || card?.node !== 0 ? jobLabel(job) : label}</h2>
-        <p class="row"><JobState job={job} />{job.cancelRequested && !ended(state) && !isFlow(job.kind) ? <span class="tag warn">cancel requested</span> : null}{isHeld ? <span class="tag warn">held</span> : null}</p>
+        <h2><LongName text={jobLabel(job)} /></h2>
+        <p class="row"><JobState job={job} />{job.cancelRequested && !ended(state) && !isFlow(job.kind) ? <span class="tag warn">cancel requested</span> : null}{isHeld ? <span class="tag warn">on hold</span> : null}</p>
         <EnclosingBatches around={relatives.data?.around} />
         <Dismissal job={job} />
       </div>
-      {state === "skipped" && !job.leftOut && !job.replaced ? hasNoReasons && <WhySkipped reason={shownError} parents={relatives.data && (relatives.data.before ?? [])} /> : shownError ? <ErrorText text={shownError} /> : null}
+      {state === "skipped" && !job.leftOut && !job.replaced ? hasNoReasons && <WhySkipped reason={shownError} parents={relatives.data && (relatives.data.before ?? [])} /> : shownError ? <div class={harmlessClass(job)}><ErrorText text={shownError} /></div> : null}
       <div class="row wf-acts">
         {relatives.data || relatives.error ? ( // one that came later would move the others
           <>
@@ -64,14 +64,14 @@ export function InspectJob({ id, node, model, card }: { id: string; node: number
           </>
         ) : null}
       </div>
-      <ReasonList reasons={reasons} />
+      <ReasonList reasons={reasons} parents={relatives.data?.before} />
       <dl class="facts">
         <dt>Kind</dt><dd><a href={href("/jobs", { q: token("kind", job.kind) })}>{kindLabel(job.kind)}</a></dd>
         <TargetFact of={job.target} />
         {job.queue ? <><dt>Queue</dt><dd>{job.queue}, priority {job.priority ?? 0}</dd>{triesText(job) ? <><dt>Attempts</dt><dd class="num">{triesText(job)}</dd></> : null}</> : null}
         {took !== undefined ? <><dt>{!ended(state) ? "Running for" : "Ran"}</dt><dd class="num">{duration(took)}</dd></> : null}
         {job.worker ? <><dt>Worker</dt><dd>{job.worker}</dd></> : null}
-        {job.releasedBy ? <><dt>Came after</dt><dd><NodeLink node={job.releasedBy}>{nameOfParent(job.releasedBy)}</NodeLink></dd></> : null}
+        {job.releasedBy ? <><dt>Came after</dt><dd><NodeLink node={job.releasedBy}>{relativeLabel(job.releasedBy, relatives.data?.before)}</NodeLink></dd></> : null}
         <dt>Number</dt><dd class="num">{node}</dd>
       </dl>
       <InspectorSection title="What happened"><JobHistory job={shownError ? { ...job, error: "" } : job} /></InspectorSection>

@@ -1,6 +1,7 @@
 // Pieces that the inspector is made of.
 import type { ComponentChildren, JSX } from "preact";
-import { conditionText, DeadEdgeTag } from "../components/relatives.tsx";
+import { LongName } from "../components/longname.tsx";
+import { conditionText, DeadEdgeTag, relativeLabel } from "../components/relatives.tsx";
 import { StateIcon } from "../components/state.tsx";
 import { Sentence } from "../components/time.tsx";
 import { nodeLabels, number } from "../format.ts";
@@ -52,7 +53,7 @@ export function EnclosingBatches({ around }: { around: BatchName[] | undefined }
   const batches = (around ?? []).filter((b) => (b.node ?? 0) !== 0);
   if (batches.length === 0) return null;
   return (
-    <p class="wf-inside muted">in {batches.map((b, i) => <>{i > 0 ? " / " : ""}<NodeLink node={b.node ?? 0}>{b.name || `${b.flow ? "flow" : "batch"} ${b.node}`}</NodeLink></>)}</p>
+    <p class="wf-inside muted">in {batches.map((b, i) => <>{i > 0 ? " / " : ""}<NodeLink node={b.node ?? 0}><LongName text={b.name || `${b.flow ? "flow" : "batch"} ${b.node}`} /></NodeLink></>)}</p>
   );
 }
 
@@ -69,7 +70,7 @@ export function Isolate({ node }: { node: number }): JSX.Element {
 const MAX_LINKED_NODES = 8;
 
 /** The engine's explanation of a job or batch. */
-export function ReasonList({ reasons }: { reasons: Reason[] }): JSX.Element | null {
+export function ReasonList({ reasons, parents }: { reasons: Reason[]; parents: Relative[] | undefined }): JSX.Element | null {
   if (reasons.length === 0) return null;
   return (
     <InspectorSection title={reasonsTitle(reasons)}>
@@ -78,7 +79,7 @@ export function ReasonList({ reasons }: { reasons: Reason[] }): JSX.Element | nu
           <li key={text}>
             <Sentence text={text ?? code} runs={runs} />
             <span class="muted">
-              {nodes.slice(0, MAX_LINKED_NODES).map((n, i) => <>{i > 0 ? ", " : ": "}<NodeLink node={n}>node {n}</NodeLink></>)}
+              {nodes.slice(0, MAX_LINKED_NODES).map((n, i) => <>{i > 0 ? ", " : ": "}<NodeLink node={n}>{relativeLabel(n, parents)}</NodeLink></>)}
               {nodes.length > MAX_LINKED_NODES ? ` and ${nodes.length - MAX_LINKED_NODES} more` : ""}
             </span>
           </li>

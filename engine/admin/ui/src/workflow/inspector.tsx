@@ -28,7 +28,7 @@ export function Inspector({ id, model }: { id: string; model: Model }): JSX.Elem
         ? <button type="button" class="link wf-back" onClick={() => choose({ card: card.first }, item > 0 ? wholeGraphQuery : {})}><Icon name="left" /><span class="clip">All of {card.label}</span></button> : null}
       {sel.node !== undefined && !model.scene && !model.workflow ? <p class="loading" role="status">Loading…</p>
         : sel.node !== undefined
-        ? isBatch ? <InspectBatch key={key} id={id} node={sel.node} model={model} /> : <InspectJob key={key} id={id} node={sel.node} model={model} card={card} />
+        ? isBatch ? <InspectBatch key={key} id={id} node={sel.node} model={model} /> : <InspectJob key={key} id={id} node={sel.node} model={model} />
         : card && model.scene ? <InspectCard key={key} id={id} card={card} model={model} scene={model.scene} />
         : model.scene ? <p class="muted">This card is no longer in the graph.</p> : null}
     </aside>

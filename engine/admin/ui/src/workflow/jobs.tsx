@@ -14,7 +14,7 @@ import { Export } from "../export.tsx";
 import { statesOf, type Token } from "../filter.ts";
 import { kindLabel, nodeLabel, nodeLabels, unescaped } from "../format.ts";
 import type { Job, JobFilter, JobOrder } from "../gen/api.ts";
-import { ErrorOrWorker, hasRunTime, InBatch, JobName, JobState, JobSummary, JobTime, shownArgs, triesText } from "../jobrow.tsx";
+import { ErrorOrWorker, harmlessClass, hasRunTime, InBatch, JobName, JobState, JobSummary, JobTime, shownArgs, triesText } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
 import { startBulk } from "../operations.ts";
 import { isTolerated } from "../outages.ts";
@@ -26,7 +26,7 @@ import { useTicks } from "../ticks.ts";
 import { useWaits } from "../waits.ts";
 import { CAUSES_IN_HEADER, CauseList, jobsQuery, rescanMs, useCauses, type Part } from "./causes.tsx";
 import { cardOf, chosen } from "./choice.ts";
-import type { Model } from "./model.ts";
+import { hasOnlyHarmlessFailures, type Model } from "./model.ts";
 import { chosenStates, toggleState } from "./opened.tsx";
 
 /** The causes above the list, and the jobs in the inspector. */
@@ -123,14 +123,14 @@ export function JobsView({ id, model }: { id: string; model: Model }): JSX.Eleme
       <div class="row">
         <div class="wf-states" role="group" aria-label="Show only">
           {states.filter((s) => counts[s] > 0 || shown.has(s)).map((s) => (
-            <button key={s} type="button" class={shown.has(s) ? "small on" : "small"} aria-pressed={shown.has(s)} onClick={() => toggleState(s)}><StateIcon state={s} />{choiceWord(s)}</button>
+            <button key={s} type="button" class={shown.has(s) ? "small on" : "small"} aria-pressed={shown.has(s)} onClick={() => toggleState(s)}><StateIcon state={s} harmless={hasOnlyHarmlessFailures(model)} />{choiceWord(s)}</button>
           ))}
           {shown.size > 0 ? <button type="button" class="small quiet" onClick={() => setQuery({ state: null, ...firstPage }, { replace: true })}>All states</button> : null}
         </div>
         {ofCause && isOperator.value ? <button type="button" class="small" onClick={() => void startBulk("ACTION_RETRY", { filter: ofCause }, { recommended: true })}>Retry only this cause</button> : null}
         <NewRowsButton list={list} word="job" />
       </div>
-      {showsCauses ? <div class="panel"><div class="body"><CauseList of={causes} part={part ?? {}} few={CAUSES_SHOWN} /></div></div> : null}
+      {showsCauses ? <div class="panel"><div class="body"><CauseList of={causes} model={model} part={part ?? {}} few={CAUSES_SHOWN} /></div></div> : null}
       <Loading of={list.read} wrong={wrong}>
         {() => (
           <div class="panel">
@@ -154,7 +154,7 @@ function columnsOf(args: ReadonlyMap<Job, string>, waits: (j: Job) => string): C
   return [
     {
       head: "Job", class: "bare whole",
-      cell: (j) => <><span class="muted num wf-number">{j.node}</span> {name(j)}<JobSummary job={j} args={args.get(j)} /></>,
+      cell: (j) => <>{name(j)}<JobSummary job={j} args={args.get(j)} /></>,
     },
     { head: "State", class: "bare", cell: (j) => <JobState job={j} inRow /> },
     { head: "Attempt", class: "num wf-apart", cell: triesText },
@@ -177,7 +177,7 @@ export function FirstJobs({ id, model, part }: { id: string; model: Model; part:
       {read.data && jobs.length === 0 ? <p class="muted">No job matches.</p> : null}
       <ul class="wf-nodes">
         {jobs.map((j, i) => (
-          <li key={j.node}>
+          <li key={j.node} class={harmlessClass(j)}>
             <StateIcon state={j.state} />
             <a class="clip" title={nodeLabel(j)} href={withQuery({ fold: null, sel: part.card === undefined ? j.node : `c${part.card}.${j.node}` })}>{j.name || labels[i]!.includes("/") ? labels[i] : ownArgs(j) || labels[i]}</a>
             {j.producer ? <span class="tag">producer</span> : null}

@@ -1,13 +1,14 @@
 // A small map of the whole graph, with a frame around the visible part. It is drawn only while some of the graph is out of view.
 import type { JSX } from "preact";
 import { useEffect, useRef } from "preact/hooks";
-import { states, type StateName } from "../state.ts";
+import { tones } from "../state.ts";
 import { visibleRect } from "./camera.ts";
 import type { Rect } from "./graph.ts";
-import { stateShares } from "./status.ts";
+import { sharesOf } from "./status.ts";
 import type { Scene } from "./model.ts";
 import type { Plane } from "./plane.ts";
-import { keepDrawn } from "./redraw.ts";
+import { opacityOf } from "./mosaic.ts";
+import { coloursOf, keepDrawn } from "./redraw.ts";
 
 const MAX_WIDTH_PX = 176;
 const MAX_HEIGHT_PX = 110;
@@ -31,7 +32,7 @@ export function Minimap({ scene, rects, graphBounds, plane }: { scene: Scene; re
     const draw = (): void => {
       const context = c.getContext("2d");
       if (!context) return;
-      const colours = coloursOf(c);
+      const colours = { ...coloursOf(c, tones, "--state-"), ...coloursOf(c, ["text"]) };
       context.setTransform(scale * k, 0, 0, scale * k, -graphBounds.x * scale * k, -graphBounds.y * scale * k);
       context.clearRect(graphBounds.x, graphBounds.y, graphBounds.w, graphBounds.h);
       for (const card of scene.graph.cards) {
@@ -39,14 +40,14 @@ export function Minimap({ scene, rects, graphBounds, plane }: { scene: Scene; re
         const status = scene.statuses[card.index]!.peek();
         const h = Math.max(r.h, 1.2 / k);
         if (card.isBox) {
-          context.fillStyle = colours.get("box")!;
+          context.fillStyle = colours.text;
           context.globalAlpha = 0.12;
           context.fillRect(r.x, r.y, r.w, h);
           continue;
         }
-        for (const s of status.counts.total > 0 ? stateShares(status.counts) : [{ state: status.state, from: 0, to: 1 }]) {
-          context.fillStyle = colours.get(s.state)!;
-          context.globalAlpha = s.state === "blocked" ? 0.45 : 1;
+        for (const s of sharesOf(status)) {
+          context.fillStyle = colours[s.tone];
+          context.globalAlpha = opacityOf(s.tone);
           context.fillRect(r.x + s.from * r.w, r.y, (s.to - s.from) * r.w, h);
         }
       }
@@ -78,18 +79,4 @@ export function Minimap({ scene, rects, graphBounds, plane }: { scene: Scene; re
       <div class="wf-frame" ref={frame} />
     </div>
   );
-}
-
-function coloursOf(el: Element): Map<StateName | "box", string> {
-  const out = new Map<StateName | "box", string>();
-  const probe = document.createElement("i");
-  el.parentElement!.append(probe);
-  for (const s of states) {
-    probe.style.color = `var(--state-${s})`;
-    out.set(s, getComputedStyle(probe).color);
-  }
-  probe.style.color = "var(--text)";
-  out.set("box", getComputedStyle(probe).color);
-  probe.remove();
-  return out;
 }

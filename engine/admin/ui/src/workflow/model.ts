@@ -8,9 +8,10 @@ import { useView, workflowLive } from "../live.ts";
 import { CARD_OPTIONS } from "../plan.ts";
 import { call, explain, RpcError } from "../rpc.ts";
 import { stateName, type StateName } from "../state.ts";
-import { jobsOf } from "../workflowrow.tsx";
+import { jobsOf, toleratedOf } from "../workflowrow.tsx";
+import { cardOf, type Choice } from "./choice.ts";
 import { graphOf, lineageGraph, type Graph } from "./graph.ts";
-import { timedStatusOf, toleratedStatusOf, type CardStatus } from "./status.ts";
+import { harmlessFailuresOf, isHarmless, needsRepair, timedStatusOf, toleratedStatusOf, type CardStatus } from "./status.ts";
 import { hideRecords, sumOf, withoutRecords } from "./records.ts";
 
 /** A graph with the status of each card, by the card's index. */
@@ -33,6 +34,28 @@ export interface Model {
 export function shownBatch(model: Model, batch: Batch): Batch {
   const members = model.lists.has(batch.node ?? 0) ? model.workflow?.batches?.find((b) => b.node === batch.node)?.members : batch.items;
   return members ? { ...batch, members } : batch;
+}
+
+/** How many of a run's failed jobs are tolerated or resolved. Only its cards count the resolved ones. */
+export function harmlessFailures({ workflow, scene }: Model): Record<"tolerated" | "resolved", number> {
+  const { tolerated, resolved } = harmlessFailuresOf(scene?.graph.cards.filter((c) => !c.isBatch).map((c) => scene.statuses[c.index]!.value) ?? []);
+  return { tolerated: Math.max(tolerated, toleratedOf(workflow ?? {}) - resolved), resolved };
+}
+
+/** Whether all failures of a run are tolerated or resolved, although the run has not failed. */
+export function hasOnlyHarmlessFailures(model: Model): boolean {
+  const { tolerated, resolved } = harmlessFailures(model);
+  return model.state !== "failed" && tolerated + resolved > 0 && tolerated + resolved >= Number(model.workflow?.jobs?.failed ?? 0);
+}
+
+/** Whether a node's failure is known to be harmless, because all failures on its card are. Nodes of several cards may alternate, and then all of those count. */
+export function isHarmlessNode({ scene }: Pick<Model, "scene">, choice: Choice, kind?: string): boolean {
+  if (!scene) return false;
+  const own = cardOf(scene.graph, choice);
+  const node = choice.node ?? 0;
+  const cards = own ? [own] : scene.graph.cards.filter((c) => !c.isBox && c.first <= node && node <= c.last && (!kind || !c.kind || c.kind === kind));
+  const statuses = cards.map((c) => scene.statuses[c.index]!.value);
+  return statuses.some(isHarmless) && !statuses.some(needsRepair);
 }
 
 /** Marks the cards in batches that have succeeded, which matters for those without failed jobs of their own. */

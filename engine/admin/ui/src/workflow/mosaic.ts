@@ -1,6 +1,6 @@
 // A mosaic: a dot per member of a card, in the order of their numbers.
 import type { MosaicResponse } from "../gen/api.ts";
-import { stateByNumber, type StateName } from "../state.ts";
+import { stateByNumber, type StateName, type Tone } from "../state.ts";
 
 export interface Mosaic {
   states: Uint8Array;
@@ -88,6 +88,11 @@ export function dotRect(t: Tiling, place: number): { x: number; y: number; w: nu
   return { x: (place % t.columns) * t.cell, y: Math.floor(place / t.columns) * t.cell, w: t.cell, h: t.cell };
 }
 
+/** On a canvas, jobs that have not run are pale, so that failures stand out. */
+export function opacityOf(tone: Tone): number {
+  return tone === "blocked" || tone === "skipped" ? 0.35 : 1;
+}
+
 /** Paints the dots. Those whose state is not shown are faint. */
 export function paintMosaic(context: CanvasRenderingContext2D, t: Tiling, m: Mosaic, scale: number, colour: (s: StateName) => string, shown: ReadonlySet<StateName>): void {
   context.setTransform(scale, 0, 0, scale, 0, 0);
@@ -98,7 +103,7 @@ export function paintMosaic(context: CanvasRenderingContext2D, t: Tiling, m: Mos
   for (let s = 1; s <= 9; s++) {
     const name = stateByNumber(s);
     context.fillStyle = colour(name);
-    context.globalAlpha = shown.size > 0 && !shown.has(name) ? 0.12 : name === "blocked" ? 0.45 : 1;
+    context.globalAlpha = shown.size > 0 && !shown.has(name) ? 0.12 : opacityOf(name);
     for (let i = 0; i < m.states.length; i++) {
       if (m.states[i] !== s) continue;
       const x = (i % t.columns) * t.cell;

@@ -13,13 +13,13 @@ import { StateIcon } from "../components/state.tsx";
 import { choose, chosen } from "./choice.ts";
 import { MiniCard, miniColumns, miniExtent, miniSize } from "./cards.tsx";
 import { CARD_H, CARD_W, type Card, type Rect } from "./graph.ts";
-import { hasEnded, type CardStatus } from "./status.ts";
+import { hasEnded, isHarmless, type CardStatus } from "./status.ts";
 import { dotAt, dotRect, mosaicOf, paintMosaic, tile, type Mosaic, type Tiling } from "./mosaic.ts";
 import { CARD_OPTIONS } from "../plan.ts";
 import type { Signal } from "@preact/signals";
 import { differences } from "./names.ts";
 import type { Plane } from "./plane.ts";
-import { redrawOnThemeChange } from "./redraw.ts";
+import { coloursOf, redrawOnThemeChange } from "./redraw.ts";
 
 /** A card with more members than this opens as a mosaic. */
 export const MAX_MINI_CARDS = 30;
@@ -68,7 +68,7 @@ export function MiniCards({ id, card, rect, status }: { id: string; card: Card; 
   const { h, gap, pad } = miniSize;
   const w = (rect.w - 2 * pad - (columns - 1) * gap) / columns;
   return (
-    <g>
+    <g class={isHarmless(status.value) ? "harmless" : undefined}>
       {members.map((m, i) => (
         <g key={m.node} class={shown.size > 0 && !shown.has(m.state) ? "dim" : ""}>
           <MiniCard
@@ -99,6 +99,7 @@ function membersOf(answer: MembersResponse | undefined): Member[] {
 export function MosaicPanel({ id, card, rect, status, plane }: { id: string; card: Card; rect: Rect; status: Signal<CardStatus>; plane: Plane }): JSX.Element {
   const counts = status.value.counts;
   const cardHasEnded = hasEnded(status.value);
+  const harmless = isHarmless(status.value);
   // When the card ends, this changes, and so useLoad reads once more.
   const refreshMs = cardHasEnded ? undefined : card.size > 20_000 ? 4000 : 1500;
   const read = useLoad(`mosaic ${id} ${card.index} ${card.first}`, (s) => call("WorkflowService/Mosaic", { workflowId: id, ...CARD_OPTIONS, group: card.index }, s), refreshMs);
@@ -112,7 +113,7 @@ export function MosaicPanel({ id, card, rect, status, plane }: { id: string; car
     box.current.style.height = `${rect.h - CARD_H}px`;
   }, [rect]);
   return (
-    <div class="wf-open" ref={box} data-mosaic={card.first}>
+    <div class={harmless ? "wf-open harmless" : "wf-open"} ref={box} data-mosaic={card.first}>
       <div class="wf-chips" role="group" aria-label={`States of ${card.label}`} data-still="">
         {states.filter((s) => counts[s] > 0).map((s) => (
           <button key={s} type="button" class={shown.has(s) ? "small on" : "small"} aria-pressed={shown.has(s)} onClick={() => toggleState(s)} title={`${number(counts[s])} ${choiceWord(s)}`}>
@@ -120,13 +121,14 @@ export function MosaicPanel({ id, card, rect, status, plane }: { id: string; car
           </button>
         ))}
       </div>
-      {read.data ? <Dots card={card} origin={{ x: rect.x, y: rect.y + CARD_H }} tiling={t} answer={read.data} plane={plane} shown={shown} /> : <p class="muted">{read.error ? read.error.message : "Loading…"}</p>}
+      {read.data ? <Dots card={card} origin={{ x: rect.x, y: rect.y + CARD_H }} tiling={t} answer={read.data} plane={plane} shown={shown} harmless={harmless} /> : <p class="muted">{read.error ? read.error.message : "Loading…"}</p>}
     </div>
   );
 }
 
-function Dots({ card, origin, tiling, answer, plane, shown }: {
+function Dots({ card, origin, tiling, answer, plane, shown, harmless }: {
   card: Card; /** Where the panel lies on the plane. */ origin: { x: number; y: number }; tiling: Tiling; answer: Parameters<typeof mosaicOf>[0]; plane: Plane; shown: ReadonlySet<StateName>;
+  /** The colour of failures depends on this, through the class of the panel. */ harmless: boolean;
 }): JSX.Element {
   const canvas = useRef<HTMLCanvasElement>(null);
   const mosaic = useRef<{ of: unknown; m: Mosaic }>({ of: undefined, m: { states: new Uint8Array(0), node: () => 0, place: () => -1, leftOut: 0 } });
@@ -172,13 +174,12 @@ function Dots({ card, origin, tiling, answer, plane, shown }: {
       if (c.width !== w || c.height !== h) [c.width, c.height] = [w, h];
       c.style.width = `${tiling.w}px`;
       c.style.height = `${tiling.h}px`;
-      const style = getComputedStyle(c);
-      const colours = new Map(states.map((s) => [s, resolveColour(style.getPropertyValue(`--state-${s}`), c)]));
-      paintMosaic(to, tiling, m, scale, (s) => colours.get(s)!, shown);
+      const colours = coloursOf(c, states, "--state-");
+      paintMosaic(to, tiling, m, scale, (s) => colours[s], shown);
     };
     draw();
     return redrawOnThemeChange(draw);
-  }, [m, scale, statesKey, tiling.w, tiling.h]);
+  }, [m, scale, statesKey, harmless, tiling.w, tiling.h]);
   const place = (e: { clientX: number; clientY: number }): number => {
     const box = canvas.current!.getBoundingClientRect();
     const k = box.width / tiling.w;
@@ -220,15 +221,4 @@ function Tip({ x, y, text }: { x: number; y: number; text: string }): JSX.Elemen
     if (box.current) box.current.style.transform = `translate(${x + 10}px, ${y - 30}px)`;
   }, [x, y]);
   return <span class="wf-tip num" ref={box}>{text}</span>;
-}
-
-/** A colour as the canvas understands it: light-dark() and the like resolved. */
-function resolveColour(value: string, sibling: Element): string {
-  const probe = document.createElement("i");
-  probe.style.color = value.trim();
-  probe.hidden = true;
-  sibling.parentElement?.append(probe);
-  const colour = getComputedStyle(probe).color;
-  probe.remove();
-  return colour;
 }

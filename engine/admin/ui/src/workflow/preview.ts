@@ -12,15 +12,18 @@ export interface PlannedWork {
   repeats: number;
   /** The jobs run only if upstream work fails. */
   isConditional: boolean;
+  /** Failures that the command leaves may keep some of the jobs from running. */
+  isUpperBound: boolean;
 }
 
 /** The planned work by the index of its card. */
 export function plannedWorkOf(plan: Plan | undefined, level: Level): Map<number, PlannedWork> {
   const work = new Map<number, PlannedWork>();
+  const isUpperBound = plan?.summary?.upTo ?? false;
   for (const { group = 0, jobs = 0, repeats = 0, onlyAfterFailure = false } of plan?.cards ?? []) {
     const card = level.groupsByCard.findIndex((groups) => groups.includes(group));
     const sum = work.get(card) ?? { jobs: 0, repeats: 0, isConditional: true };
-    if (card >= 0) work.set(card, { jobs: sum.jobs + Number(jobs), repeats: sum.repeats + Number(repeats), isConditional: sum.isConditional && onlyAfterFailure });
+    if (card >= 0) work.set(card, { jobs: sum.jobs + Number(jobs), repeats: sum.repeats + Number(repeats), isConditional: sum.isConditional && onlyAfterFailure, isUpperBound });
   }
   return work;
 }

@@ -4,6 +4,19 @@ import { effect, type ReadonlySignal } from "@preact/signals";
 /** Changes within this time are drawn together. */
 const REDRAW_DELAY_MS = 120;
 
+/** Returns the values of custom properties, such as "--accent", as colours that a canvas understands. */
+export function coloursOf<Name extends string>(canvas: Element, names: readonly Name[], prefix = "--"): Record<Name, string> {
+  const probe = document.createElement("i");
+  probe.hidden = true;
+  canvas.parentElement!.append(probe);
+  const colours = names.map((name) => {
+    probe.style.color = `var(${prefix}${name})`;
+    return [name, getComputedStyle(probe).color];
+  });
+  probe.remove();
+  return Object.fromEntries(colours) as Record<Name, string>;
+}
+
 /** Calls draw whenever the user or the system changes the theme. It returns a function that stops this. */
 export function redrawOnThemeChange(draw: () => void): () => void {
   const chosenTheme = new MutationObserver(draw);

@@ -94,3 +94,18 @@ test("the labels of crossing edges do not overlap", () => {
   const [a, b] = placeLabels(g.edges, routeEdges(g, g.cards));
   assert.ok(Math.abs(a!.y - b!.y) >= 20);
 });
+
+test("edges with the same condition and target share one label, unless another condition could be confused with it", () => {
+  const g = grid([[0, 0], [1, 0], [1, 1], [2, 0]], [[0, 3], [1, 3], [2, 3]]);
+  const labelled = (...conditions: number[]): boolean[] => (
+    placeLabels(g.edges.map((e, i) => ({ ...e, on: conditions[i]! })), routeEdges(g, g.cards)).map(Boolean));
+  assert.deepEqual(labelled(2, 2, 1), [false, true, false]);
+  assert.deepEqual(labelled(2, 2, 4), [true, true, true]);
+});
+
+test("an edge keeps its distance from a card if there is room", () => {
+  const g = grid([[0, 0], [1, 0], [2, 0]], [[0, 2]]);
+  const { y } = routeEdges(g, g.cards)[0]![1]!;
+  const passed = g.cards[1]!;
+  assert.ok(Math.max(passed.y - y, y - passed.y - passed.h) >= 15);
+});

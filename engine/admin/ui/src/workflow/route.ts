@@ -11,6 +11,7 @@ export interface Segment {
 }
 
 const CLEARANCE_PX = 6; // least distance to what is passed by
+const MARGIN_PX = 12; // further distance, where there is room for it
 const BOX_TITLE_PX = 32; // height of a box's title
 export const ARROW_HEAD_PX = 7; // length of an arrow's head
 
@@ -126,7 +127,10 @@ function gaps(column: Column, rects: readonly Rect[], around: ReadonlySet<number
     if (from >= bottom) break;
   }
   if (from < bottom) open.push([from, bottom]);
-  return open;
+  return open.map(([a, b]) => {
+    const margin = Math.min(MARGIN_PX, (b - a) / 2);
+    return [a + margin, b - margin];
+  });
 }
 
 /** Chooses the heights at which the columns are passed: little up and down, few bends. */
@@ -228,13 +232,21 @@ const LABEL_SHARES = [0.5, 0.75, 0.25, 1, 0];
 
 /**
  * Where the label of each edge stands, if it has one. A label is on the last curve of its edge, next to the card whose start it
- * describes. It avoids the other labels, and the curves of edges with another condition or size.
+ * describes. It avoids the other labels, and the curves of edges with another condition or size. If all labels of a card's
+ * incoming edges would be equal, only the shortest of those edges has one.
  */
 export function placeLabels(edges: readonly Edge[], ways: readonly Segment[][]): (Point | undefined)[] {
   const curves = ways.flatMap((way, i) => way.slice(1).map((b, k) => ({ edge: edges[i]!, a: way[k]!, b })));
   const placed: Point[] = [];
+  const labelledInto = new Map<number, number[]>();
+  edges.forEach((e, i) => {
+    if (e.on > SUCCEEDED || e.size > 1) labelledInto.set(e.to, [...labelledInto.get(e.to) ?? [], i]);
+  });
   return edges.map((e, i) => {
-    if (e.on <= SUCCEEDED && e.size <= 1) return undefined;
+    const siblings = labelledInto.get(e.to) ?? [];
+    if (!siblings.includes(i)) return undefined;
+    const sharesLabel = e.size <= 1 && siblings.every((k) => edges[k]!.on === e.on && edges[k]!.size <= 1);
+    if (sharesLabel && i !== siblings.reduce((a, b) => (ways[b]![0]!.from > ways[a]![0]!.from ? b : a))) return undefined;
     const [from, to] = ways[i]!.slice(-2) as [Segment, Segment];
     const x = Math.max((from.to + to.from) / 2, to.from - LABEL_PX.w / 2);
     const labels = placed.filter((p) => Math.abs(p.x - x) < LABEL_PX.w);

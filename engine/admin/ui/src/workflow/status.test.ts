@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { graphOf } from "./graph.ts";
-import { describeCard, countEnded, hasEnded, dominantState, cardStatusOf, combinedStatusOf, stateShares, contentsText, durationOfCard, foldStatusOf, markOf, needsRepair, statusNotes, timedStatusOf, toleratedStatusOf } from "./status.ts";
+import { describeCard, countEnded, hasEnded, dominantState, cardStatusOf, combinedStatusOf, sharesOf, isHarmless, contentsText, durationOfCard, foldStatusOf, markOf, needsRepair, statusNotes, timedStatusOf, toleratedStatusOf } from "./status.ts";
 import { campaign } from "./samples.ts";
 import { tally } from "../state.ts";
 
@@ -111,7 +111,17 @@ test("a card has ended when all its nodes have", () => {
 });
 
 test("shares of a bar add up, in the order of bars", () => {
-  const s = stateShares(tally({ total: "4", failed: "1", succeeded: "2", blocked: "1" }));
-  assert.deepEqual(s.map((x) => x.state), ["succeeded", "blocked", "failed"]);
+  const s = sharesOf(cardStatusOf(send, { total: "4", failed: "1", succeeded: "2", blocked: "1" }, undefined));
+  assert.deepEqual(s.map((x) => x.tone), ["succeeded", "blocked", "failed"]);
   assert.deepEqual([s[0]!.from, s[1]!.from, s[2]!.from, s[2]!.to], [0, 0.5, 0.75, 1]);
+});
+
+test("only the failures that are neither tolerated nor resolved are red", () => {
+  const jobs = { total: "8", succeeded: "4", failed: "4" };
+  const mixed = timedStatusOf(send, { current: { jobs, tolerated: "2", resolved: "1" } });
+  assert.deepEqual(sharesOf(mixed).map((s) => [s.tone, s.to]), [["succeeded", 0.5], ["harmless", 0.875], ["failed", 1]]);
+  const tolerated = timedStatusOf(send, { current: { jobs, tolerated: "4" } });
+  assert.deepEqual(sharesOf(tolerated).map((s) => s.tone), ["succeeded", "harmless"]);
+  const healthy = timedStatusOf(send, { current: { jobs: { total: "8", succeeded: "8" } } });
+  assert.deepEqual([mixed, tolerated, healthy].map(isHarmless), [false, true, false]);
 });

@@ -1,6 +1,6 @@
 // The state and the counts of a card, and the texts that the page makes of them.
 import type { CardCounts, Counts, Period, State } from "../gen/api.ts";
-import { countsByWord, ended, openStates, stateName, states, tally, wordOf, type StateName } from "../state.ts";
+import { countsByTone, countsByWord, ended, openStates, stateName, states, tally, wordOf, type StateName, type Tone } from "../state.ts";
 import { durationMillis, kindLabel, millis, number, short } from "../format.ts";
 import type { Card } from "./graph.ts";
 
@@ -12,7 +12,7 @@ export interface CardStatus {
   batches?: Record<StateName, number>;
   /** The state of a batch itself, which may differ from that of its members. */
   own: StateName | undefined;
-  /** The card needs no repair, because its failures are tolerated or a batch around it has succeeded. */
+  /** The card's failures are tolerated, or a batch around it has succeeded. */
   tolerated?: boolean;
   /** How many of the failed jobs are tolerated, and how many others were resolved. Undefined if the engine has not counted them. */
   toleratedJobs?: number;
@@ -47,14 +47,14 @@ export function timedStatusOf(card: Card, c: Pick<CardCounts, "counts" | "state"
   return Number(tolerated) > 0 && Number(tolerated) + Number(resolved) >= Number(jobs?.failed ?? 0) ? toleratedStatusOf(status) : status;
 }
 
-/** The failed jobs of a card: those that need a repair, and those that do not. */
+/** The failed jobs of a card: the tolerated ones, the resolved ones and the others. */
 function failuresOf({ counts, own, tolerated, toleratedJobs, resolvedJobs = 0 }: CardStatus): Record<"open" | "tolerated" | "resolved", number> {
   const unresolved = counts.failed - resolvedJobs;
   const open = Math.max(0, unresolved - (toleratedJobs ?? (tolerated || own === "succeeded" ? unresolved : 0)));
   return { open, tolerated: unresolved - open, resolved: resolvedJobs };
 }
 
-/** How many failed jobs of some cards need no repair. */
+/** How many failed jobs of some cards are tolerated or resolved. */
 export function harmlessFailuresOf(statuses: readonly CardStatus[]): Record<"tolerated" | "resolved", number> {
   const sumOf = (kind: "tolerated" | "resolved"): number => statuses.reduce((sum, s) => sum + failuresOf(s)[kind], 0);
   return { tolerated: sumOf("tolerated"), resolved: sumOf("resolved") };
@@ -63,6 +63,11 @@ export function harmlessFailuresOf(statuses: readonly CardStatus[]): Record<"tol
 /** Whether a card has a failure that is neither tolerated nor resolved. */
 export function needsRepair(status: CardStatus): boolean {
   return status.counts.failed > 0 ? failuresOf(status).open > 0 : status.state === "failed" && !status.tolerated;
+}
+
+/** Whether a card has failures, and all of them are tolerated or resolved. */
+export function isHarmless(status: CardStatus | undefined): boolean {
+  return status !== undefined && (status.counts.failed > 0 || status.state === "failed") && !needsRepair(status);
 }
 
 /**
@@ -176,15 +181,14 @@ export function hasEnded(status: CardStatus): boolean {
   return status.own ? ended(status.own) : status.counts.total > 0 ? countEnded(status.counts) === status.counts.total : ended(status.state);
 }
 
-/** Shares of a bar by state, in the order of bars; 0 to 1. */
-export function stateShares(t: Record<StateName, number>): { state: StateName; from: number; to: number }[] {
-  const all = states.reduce((sum, s) => sum + t[s], 0);
-  const out: { state: StateName; from: number; to: number }[] = [];
+/** The shares of a card's bar, from 0 to 1. A card without counts is one share. */
+export function sharesOf(status: CardStatus): { tone: Tone; from: number; to: number }[] {
+  if (status.counts.total === 0) return [{ tone: isHarmless(status) ? "harmless" : status.state, from: 0, to: 1 }];
+  const parts = countsByTone(status.counts, status.counts.failed - failuresOf(status).open);
+  const all = parts.reduce((sum, { n }) => sum + n, 0);
   let counted = 0;
-  for (const s of states) {
-    if (t[s] === 0) continue;
-    out.push({ state: s, from: counted / all, to: (counted + t[s]) / all });
-    counted += t[s];
-  }
-  return out;
+  return parts.map(({ tone, n }) => {
+    counted += n;
+    return { tone, from: (counted - n) / all, to: counted / all };
+  });
 }

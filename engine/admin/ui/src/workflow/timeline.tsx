@@ -12,13 +12,13 @@ import { useKeys } from "../keyboard.ts";
 import { useLoad } from "../load.ts";
 import { param, setQuery, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
-import { states, type StateName } from "../state.ts";
+import { tones, type StateName } from "../state.ts";
 import { cardOf, choiceOf, choose, chosen, toggleNumber, writeChoice } from "./choice.ts";
 import { Finder } from "./find.tsx";
-import { hasEnded } from "./status.ts";
+import { hasEnded, isHarmless } from "./status.ts";
 import { CARD_OPTIONS } from "../plan.ts";
 import type { Model, Scene } from "./model.ts";
-import { redrawOnThemeChange } from "./redraw.ts";
+import { coloursOf, redrawOnThemeChange } from "./redraw.ts";
 import { DIAMOND_RADIUS_PX, paintRows, type TimelineColours } from "./timepaint.ts";
 import { cutToWidth, measureText } from "./text.ts";
 import { namesOf, rowAt, rowsOf, stripsOf, type RowName, type Strips, type TimeRow } from "./timerows.ts";
@@ -121,6 +121,7 @@ function Chart({ id, model, scene, answer }: { id: string; model: Model; scene: 
     if (first < 0) first = rows.length;
     paintRows(to, rows, first, scrolled, size.h, ratio, {
       scale, to: until, now: model.running ? thisInstant() : undefined, ticks: marks, chosen: chosenKey, lead: (n) => stripState(scene, n),
+      isHarmless: (n) => isHarmless(scene.statuses[n]!.value),
     }, inkOf(c));
   };
   const latest = useRef(paint);
@@ -197,7 +198,7 @@ function Chart({ id, model, scene, answer }: { id: string; model: Model; scene: 
           </span>
           <span class="muted num">{dateTime(scale.from)} · {duration(scale.to - scale.from)}</span>
           <span class="grow" />
-          <span class="wf-key muted" aria-hidden="true"><i data-what="waiting" />waits<i data-what="delayed" />not due yet<i data-what="attempt" />runs{rows.some((r) => r.pieces.some((p) => p.what === "dismissed")) ? <><i data-what="dismissed" />dismissed</> : null}</span>
+          <span class="wf-key muted" aria-hidden="true"><i data-what="waiting" />waits<i data-what="delayed" />not due yet<i data-what="attempt" />runs{rows.some((r) => r.pieces.some((p) => p.what === "dismissed")) ? <><i data-what="dismissed" />counted as succeeded</> : null}</span>
         </div>
         <Finder id={id} scene={scene} />
       </div>
@@ -320,7 +321,7 @@ function Name({ row, name, room, scene, open, on }: { row: TimeRow; name: RowNam
       {row.opens
         ? <button type="button" class="quiet wf-twist" aria-expanded={open} aria-label={`${open ? "Close" : "Open"} ${row.label}`} onClick={() => toggleNumber("open", card.first)}><Icon name={open ? "down" : "right"} /></button>
         : <span class="wf-twist" />}
-      <StateIcon state={row.state ?? status.own ?? status.state} />
+      <StateIcon state={row.state ?? status.own ?? status.state} harmless={isHarmless(status)} />
       <a class="clip" href={withQuery({ fold: null, sel: writeChoice(sel) })} title={row.label} aria-current={on ? "true" : undefined}>{cutToWidth(name.text, free, row.node ? 12.5 : 13, 400, name.differs)}</a>
       {count ? <span class="muted num">{count}</span> : null}
     </li>
@@ -348,7 +349,7 @@ function tooltipLines(r: TimeRow, time: number, markReach: number, from: number,
   if (r.node !== 0) {
     const end = running ? thisInstant() : to;
     const mark = r.pieces.find((x) => x.what === "dismissed" && Math.abs(time - x.from) <= markReach - time);
-    if (mark) return [`${r.label} · dismissed`, `${mark.from >= from ? "+" : "−"}${duration(Math.abs(mark.from - from))}`];
+    if (mark) return [`${r.label} · counted as succeeded`, `${mark.from >= from ? "+" : "−"}${duration(Math.abs(mark.from - from))}`];
     const p = r.pieces.find((x) => time >= x.from && time <= (x.to ?? end));
     if (!p) return [];
     const length = duration((p.to ?? end) - p.from);
@@ -424,14 +425,5 @@ function useTimeGestures(canvas: { current: HTMLCanvasElement | null }, zoom: (f
 }
 
 function inkOf(el: HTMLCanvasElement): TimelineColours {
-  const probe = document.createElement("i");
-  el.parentElement!.append(probe);
-  const read = (name: string): string => {
-    probe.style.color = `var(${name})`;
-    return getComputedStyle(probe).color;
-  };
-  const colours = new Map(states.map((s) => [s, read(`--state-${s}`)]));
-  const ink: TimelineColours = { state: (s) => colours.get(s)!, line: read("--line"), text: read("--muted"), selected: read("--selected"), accent: read("--accent") };
-  probe.remove();
-  return ink;
+  return { ...coloursOf(el, tones, "--state-"), ...coloursOf(el, ["line", "muted", "selected", "accent"]) };
 }

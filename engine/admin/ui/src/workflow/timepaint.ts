@@ -1,15 +1,9 @@
 // Paints the part of the timeline that is seen.
-import type { StateName } from "../state.ts";
+import type { StateName, Tone } from "../state.ts";
 import type { TimeRow } from "./timerows.ts";
 import { xOf, type Scale } from "./timescale.ts";
 
-export interface TimelineColours {
-  state: (s: StateName) => string;
-  line: string;
-  text: string;
-  selected: string;
-  accent: string;
-}
+export type TimelineColours = Record<Tone | "line" | "muted" | "selected" | "accent", string>;
 
 export interface PaintOptions {
   scale: Scale;
@@ -21,6 +15,8 @@ export interface PaintOptions {
   chosen: string;
   /** The state that colours the strip of a group; "running" until it is over. */
   lead: (group: number) => StateName;
+  /** Whether the failures of a group are all tolerated or resolved. */
+  isHarmless: (group: number) => boolean;
 }
 
 export function paintRows(c: CanvasRenderingContext2D, rows: readonly TimeRow[], first: number, scrolled: number, height: number, ratio: number, s: PaintOptions, ink: TimelineColours): void {
@@ -44,9 +40,10 @@ export function paintRows(c: CanvasRenderingContext2D, rows: readonly TimeRow[],
       c.fillStyle = ink.selected;
       c.fillRect(0, y, width, r.height);
     }
+    const rowInk = s.isHarmless(r.group) ? { ...ink, failed: ink.harmless } : ink;
     if (r.isBox) paintBracket(c, r, y, s, ink);
-    else if (r.node !== 0) paintPieces(c, r, y, s, ink);
-    else paintStrip(c, r, y, s, ink);
+    else if (r.node !== 0) paintPieces(c, r, y, s, rowInk);
+    else paintStrip(c, r, y, s, rowInk);
   }
   if (s.now !== undefined) {
     const x = xOf(s.scale, s.now);
@@ -73,7 +70,7 @@ function paintBracket(c: CanvasRenderingContext2D, r: TimeRow, y: number, s: Pai
   if (r.from === undefined) return;
   const x = xOf(s.scale, r.from);
   const to = Math.max(x + 2, xOf(s.scale, endOf(r, s)));
-  c.strokeStyle = ink.text;
+  c.strokeStyle = ink.muted;
   c.globalAlpha = 0.55;
   c.lineWidth = 2;
   c.beginPath();
@@ -99,7 +96,7 @@ function paintStrip(c: CanvasRenderingContext2D, r: TimeRow, y: number, s: Paint
   const of = r.strip;
   if (!of || of.running.length === 0) return;
   const bucketMs = (of.to - of.from) / of.running.length;
-  c.fillStyle = ink.state(s.lead(r.group));
+  c.fillStyle = ink[s.lead(r.group)];
   // The scale is that of the highest visible bucket, so that a zoomed strip uses the full height.
   const first = Math.max(0, Math.floor((s.scale.from - of.from) / bucketMs));
   const seen = of.running.slice(first, Math.ceil((s.scale.to - of.from) / bucketMs));
@@ -116,7 +113,7 @@ function paintStrip(c: CanvasRenderingContext2D, r: TimeRow, y: number, s: Paint
     const h = Math.max(2, (v / top) * maxHeight);
     c.fillRect(x, base - h, w, h);
   }
-  c.fillStyle = ink.state("failed");
+  c.fillStyle = ink.failed;
   for (let i = 0; i < of.failed.length; i++) {
     if (!of.failed[i]) continue;
     const x = xOf(s.scale, of.from + (i + 0.5) * bucketMs);
@@ -138,7 +135,7 @@ function paintPieces(c: CanvasRenderingContext2D, r: TimeRow, y: number, s: Pain
     const x = xOf(s.scale, p.from);
     const w = Math.max(p.what === "attempt" ? 2 : 1, xOf(s.scale, p.to ?? s.now ?? s.to) - x);
     if (x > s.scale.width + DIAMOND_RADIUS_PX || x + w < -DIAMOND_RADIUS_PX) continue;
-    c.fillStyle = ink.state(p.state);
+    c.fillStyle = ink[p.state];
     if (p.what === "dismissed") {
       c.beginPath();
       for (const [dx, dy] of [[0, -DIAMOND_RADIUS_PX], [DIAMOND_RADIUS_PX, 0], [0, DIAMOND_RADIUS_PX], [-DIAMOND_RADIUS_PX, 0]] as const) c.lineTo(x + dx, mid + dy);
