@@ -98,17 +98,17 @@ func (c *Client) newRetrier(who caller, op string, safety rpc.Safety) retrier {
 func (r *retrier) prepareRetry(ctx context.Context, e *rpc.Engine, err error) error {
 	c := r.client
 	r.failures++
+	if broken, ok := errors.AsType[afterProgressError](err); ok {
+		err = broken.error
+		r.firstFailureAt = time.Time{}
+		r.backoff.Reset()
+	}
 	if errors.Is(err, rpc.ErrResendInParts) {
 		return nil // the next try goes in parts
 	}
 	retryFor, classify := c.cfg.RetryFor, rpc.TimeoutAsUnavailable
 	if r.who == handlerCaller {
 		retryFor, classify = c.handlerRetryFor, rpc.AbandonedAsUnavailable
-	}
-	if broken, ok := errors.AsType[afterProgressError](err); ok {
-		err = broken.error
-		r.firstFailureAt = time.Time{}
-		r.backoff.Reset()
 	}
 	err = e.WithAddress(classify(ctx, err))
 	if r.firstFailureAt.IsZero() {

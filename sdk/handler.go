@@ -177,8 +177,8 @@ func encodeThen(ctx context.Context, a *attempt.Attempt, g *Group) (*heddlev1.Gr
 	}
 	g.builder.noteAccepted(ctx, nil)
 	if hasEnded && len(g.builder.sequences) > 0 {
-		a.WarnOnce("the handler returned nil after its context had ended, so an iterator for Then that uses the context " +
-			"may have stopped early; use AddSeq, and yield the context's error")
+		a.WarnOnce("the handler returned nil after its context had ended, so an iterator for Then may have stopped early; " +
+			"if the iterator depends on that context, return the context's error instead")
 	}
 	if len(graph.Nodes) == 0 {
 		return nil, nil

@@ -18,9 +18,9 @@ type sequence struct {
 
 	mu     sync.Mutex // a workflow may be submitted from several goroutines
 	latest reading
-	// unfinished is the first reading that took jobs without storing the whole list. The next reading must not lack them.
-	unfinished reading
-	// mayBeEmpty is true if a submission has succeeded since then, so that the next one is not a retry.
+	// unstored is the first reading that may have taken jobs from the source without storing the whole list, or nil.
+	unstored *reading
+	// mayBeEmpty is true if an empty list is no sign of a used-up iterator.
 	mayBeEmpty bool
 }
 
@@ -31,6 +31,7 @@ type reading struct {
 	firstJob   uint64
 	jobsDiffer bool
 	isComplete bool
+	hasShrunk  bool // it has fewer jobs than the unstored reading before it
 }
 
 var readingSeed = maphash.MakeSeed()
@@ -45,27 +46,29 @@ func (r *reading) add(job *Job) {
 	r.jobs++
 }
 
+func (r *reading) isEmpty() bool { return r.isComplete && r.jobs == 0 }
+
 // repeats reports whether r proves that its iterator has restarted since the earlier reading. If all jobs are equal,
 // the rest of a list looks like its start, and proves nothing.
-func (r *reading) repeats(earlier reading) bool {
+func (r *reading) repeats(earlier *reading) bool {
 	return r.jobs == earlier.jobs && r.digest == earlier.digest && (earlier.jobsDiffer || earlier.isComplete)
 }
 
-var errUsedUp = errors.New("an earlier call or try has used up this iterator, so jobs would be missing; " +
-	"open its file or query inside the iterator, or build the workflow again with a new iterator")
+var errUsedUp = errors.New("the iterator no longer yields the jobs that an earlier call or try read from it, so it seems to be used up; " +
+	"build the workflow again with a new iterator, which should open its file or query itself")
 
 // read passes each job to visit, with its position from 1. It returns nil only if those jobs can be taken for the whole
 // list. location names the group in errors.
 func (s *sequence) read(ctx context.Context, location func() string, visit func(position int, job Job) error) error {
 	s.mu.Lock()
-	earlier, mayBeEmpty := s.unfinished, s.mayBeEmpty
+	earlier, mayBeEmpty := s.unstored, s.mayBeEmpty
 	s.mu.Unlock()
 
 	var current reading
 	defer func() { s.record(current) }()
-	isFromStart := earlier.jobs == 0
+	isFromStart := earlier == nil
 	iteratorError := func(position int, err error) error {
-		if !isFromStart && current.jobs > 0 {
+		if !isFromStart && earlier.jobs > 0 {
 			err = fmt.Errorf("%w (if the iterator works only once, an earlier call or try has used it up)", err)
 		}
 		return &sequenceError{fmt.Errorf("%s: job %d of a sequence: %w", location(), position, err)}
@@ -88,15 +91,37 @@ func (s *sequence) read(ctx context.Context, location func() string, visit func(
 		return nil
 	}
 	// The list differs from the earlier one. It is a new list if the iterator restarts, and otherwise a remainder.
-	if current.jobs > 0 {
-		for _, err := range s.jobs {
-			if err != nil {
-				return iteratorError(1, err)
-			}
-			return nil
-		}
+	// One job does not prove a restart, because an iterator may add a few fixed jobs to those from its source.
+	enough := min((current.jobs+1)/2, maxProbedJobs)
+	found, err := s.probe(enough)
+	switch {
+	case err != nil:
+		return iteratorError(found+1, err)
+	case found == 0 || found < enough:
+		return invalid(fmt.Errorf("%s: %w", location(), errUsedUp))
 	}
-	return invalid(fmt.Errorf("%s: %w", location(), errUsedUp))
+	current.hasShrunk = current.jobs < earlier.jobs
+	return nil
+}
+
+const maxProbedJobs = 100
+
+// probe starts the iterator again, and counts its first jobs up to limit. It does not use range, which would panic for
+// an iterator that ignores the result of yield.
+func (s *sequence) probe(limit int) (found int, err error) {
+	if limit == 0 {
+		return 0, nil
+	}
+	s.jobs(func(_ Job, yielded error) bool {
+		if err == nil {
+			err = yielded
+		}
+		if err == nil {
+			found++
+		}
+		return err == nil && found < limit
+	})
+	return found, err
 }
 
 // cutShortError is the error for a list that was built while ctx ended. A loop over the rows of a query simply stops then.
@@ -112,57 +137,64 @@ func (s *sequence) record(r reading) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.latest = r
-	if r.jobs == 0 {
+	if r.isEmpty() {
 		return
 	}
-	s.mayBeEmpty = false
-	if s.unfinished.jobs == 0 {
-		s.unfinished = r
+	if s.unstored == nil || s.unstored.jobs == 0 {
+		s.unstored = &r
 	}
+	s.mayBeEmpty = s.unstored.jobs == 0
 }
 
 // isEmpty reports whether the latest reading has reached the end without a job.
 func (s *sequence) isEmpty() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.latest.isComplete && s.latest.jobs == 0
+	return s.latest.isEmpty()
 }
 
-// noteAccepted records that the call which read the sequence has succeeded. The reading may still be incomplete, because
-// an engine accepts a duplicate without waiting for its jobs.
-func (s *sequence) noteAccepted() {
+// noteAccepted records that the call which read the sequence has succeeded, and returns that reading. It may be
+// incomplete, because an engine accepts a duplicate without waiting for its jobs.
+func (s *sequence) noteAccepted() reading {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mayBeEmpty = true
 	if s.latest.isComplete {
-		s.unfinished = reading{}
+		s.unstored = nil
 	}
+	return s.latest
 }
 
-// emptySequence identifies the iterators that share one warning in a process.
-type emptySequence struct {
+// sequenceWarning identifies a warning that a process logs only once.
+type sequenceWarning struct {
+	problem string
 	addedAt uintptr
 	kind    string // of the handler, if there is one
 }
 
-var warnedOfEmpty sync.Map
+var loggedSequenceWarnings sync.Map
 
-// noteAccepted records that the graph was stored, or has left the SDK in encoded form. It warns about empty sequences,
-// because a source that is closed or used up looks like an empty list. c may be nil.
+// noteAccepted records that the graph was stored, or has left the SDK in encoded form. It warns about the lists that
+// may come from a closed or used-up source. c may be nil.
 func (b *builder) noteAccepted(ctx context.Context, c *Client) {
 	b.mu.Lock()
 	sequences := b.sequences
 	b.mu.Unlock()
 	for _, s := range sequences {
-		s.noteAccepted()
-		if !s.isEmpty() {
+		var problem string
+		switch list := s.noteAccepted(); {
+		case list.isEmpty():
+			problem = "an iterator yielded no jobs"
+		case list.hasShrunk:
+			problem = "an iterator yielded fewer jobs than in an earlier call or try"
+		default:
 			continue
 		}
-		if _, hasWarned := warnedOfEmpty.LoadOrStore(emptySequence{s.addedAt, JobInfo(ctx).Kind}, true); hasWarned {
+		if _, wasLogged := loggedSequenceWarnings.LoadOrStore(sequenceWarning{problem, s.addedAt, JobInfo(ctx).Kind}, true); wasLogged {
 			continue
 		}
 		frame, _ := runtime.CallersFrames([]uintptr{s.addedAt}).Next()
-		loggerFor(ctx, c).Warn("an iterator yielded no jobs; if it should have, its source was already closed or read, "+
+		loggerFor(ctx, c).Warn(problem+"; if that is wrong, its source was already closed or read, "+
 			"so open and close the file or query inside the iterator", "line", fmt.Sprintf("%s:%d", frame.File, frame.Line))
 	}
 }

@@ -24,6 +24,7 @@ type listSource struct {
 	worksOnce bool // a reading continues where the last one has stopped
 	hasStamps bool // the arguments differ in each reading
 	allEqual  bool
+	hasHeader bool                   // each reading starts with a fixed job
 	beforeJob func(reading, row int) // may be nil
 
 	readings, next int
@@ -33,6 +34,9 @@ func (s *listSource) jobs(yield func(Job) bool) {
 	s.readings++
 	if !s.worksOnce {
 		s.next = 0
+	}
+	if s.hasHeader && !yield(greet.Job("header")) {
+		return
 	}
 	for s.next < s.size {
 		s.next++
@@ -96,6 +100,7 @@ func TestSubmitRetriesAStreamWithoutLosingJobs(t *testing.T) {
 		"cut after that, and used up":   {source: listSource{worksOnce: true}, keptBytes: len(half), cutBefore: []int{size * 3 / 4}, wantUsedUp: true},
 		"cut at its end, and used up":   {source: listSource{worksOnce: true}, keptBytes: len(half), cutBefore: []int{size}, wantUsedUp: true},
 		"equal jobs, cut, and used up":  {source: listSource{worksOnce: true, allEqual: true}, keptBytes: 1, cutBefore: []int{size / 4}, wantUsedUp: true},
+		"a header, cut, and used up":    {source: listSource{worksOnce: true, hasHeader: true}, keptBytes: 1, cutBefore: []int{size / 4}, wantUsedUp: true},
 		"not cut, with too long a list": {source: listSource{worksOnce: true}, keptBytes: 1, wantReadings: 1},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -183,25 +188,60 @@ func TestARepeatedCallDoesNotStoreTheRestOfAList(t *testing.T) {
 }
 
 func TestSubmitAfterABadRowDoesNotStoreTheRest(t *testing.T) {
-	row := 0
-	wf := NewWorkflow("rows")
-	wf.AddSeq(func(yield func(Job, error) bool) {
-		for row < 100 {
-			row++
-			var err error
-			if row == 40 {
-				err = errors.New("bad row")
+	for _, badRow := range []int{1, 40} {
+		row := 0
+		wf := NewWorkflow("rows")
+		wf.AddSeq(func(yield func(Job, error) bool) {
+			for row < 100 {
+				row++
+				var err error
+				if row == badRow {
+					err = errors.New("bad row")
+				}
+				if !yield(greet.Job(fmt.Sprint(row)), err) {
+					return
+				}
 			}
-			if !yield(greet.Job(fmt.Sprint(row)), err) {
-				return
-			}
+		})
+		if _, _, err := Encode(t.Context(), nil, wf); !strings.HasSuffix(fmt.Sprint(err), fmt.Sprintf("job %d of a sequence: bad row", badRow)) {
+			t.Fatal(err)
 		}
-	})
-	if _, _, err := Encode(t.Context(), nil, wf); !strings.HasSuffix(fmt.Sprint(err), "job 40 of a sequence: bad row") {
-		t.Fatal(err)
+		if _, _, err := Encode(t.Context(), nil, wf); !errors.Is(err, errUsedUp) {
+			t.Errorf("after the bad row %d: %v", badRow, err)
+		}
 	}
-	if _, _, err := Encode(t.Context(), nil, wf); !errors.Is(err, errUsedUp) {
-		t.Fatal(err)
+}
+
+func TestAListThatRestartsMayChangeAfterAnError(t *testing.T) {
+	for name, c := range map[string]struct {
+		before, after int
+		wantWarning   string
+	}{
+		"a failed query, and then jobs":    {before: 0, after: 3},
+		"a failed query, and then no jobs": {before: 0, after: 0, wantWarning: "yielded no jobs"},
+		"more jobs":                        {before: 3, after: 500},
+		"fewer jobs":                       {before: 100, after: 1, wantWarning: "yielded fewer jobs"},
+	} {
+		loggedSequenceWarnings.Clear()
+		size, failure := c.before, errors.New("connection lost")
+		wf := NewWorkflow("rows")
+		wf.AddSeq(func(yield func(Job, error) bool) {
+			for row := range size {
+				yield(greet.Job(fmt.Sprint(row, " of ", size)), nil) // like many short iterators, it ignores the result
+			}
+			if failure != nil {
+				yield(Job{}, failure)
+			}
+		})
+		if _, _, err := Encode(t.Context(), nil, wf); !errors.Is(err, failure) {
+			t.Fatal(err)
+		}
+		size, failure = c.after, nil
+		var err error
+		_, log := runHandler(t.Context(), func(ctx context.Context) { _, _, err = Encode(ctx, nil, wf) })
+		if text := log.String(); err != nil || !strings.Contains(text, c.wantWarning) || (text == "") != (c.wantWarning == "") {
+			t.Errorf("%s: %v; want the warning %q: %s", name, err, c.wantWarning, text)
+		}
 	}
 }
 
@@ -212,7 +252,7 @@ func TestAWorkflowMayBeSubmittedAgainWithAnotherList(t *testing.T) {
 		p := newPeer()
 		client, _, done := serve(t, ClientConfig{Logger: slog.New(slog.NewTextHandler(&log, nil))}, p)
 		defer done()
-		warnedOfEmpty.Clear()
+		loggedSequenceWarnings.Clear()
 		source := listSource{hasStamps: true}
 		wf := workflowOf(source.jobs)
 		for i, size := range []int{3, 5, 0, 2, 0} {

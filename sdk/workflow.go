@@ -210,11 +210,7 @@ func (g *Group) AddAll(jobs iter.Seq[Job]) {
 		return
 	}
 	g.addSequence(func(yield func(Job, error) bool) {
-		for job := range jobs {
-			if !yield(job, nil) {
-				return
-			}
-		}
+		jobs(func(job Job) bool { return yield(job, nil) })
 	})
 }
 

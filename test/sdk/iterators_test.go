@@ -28,7 +28,7 @@ const listedJobs, listedJobBytes = 200, 20_000
 // fillFunc adds the list to a group.
 type fillFunc func(ctx context.Context, g *heddle.Group)
 
-// listScene is an engine or sdktest, with the handlers for one list. It counts the jobs of the list that have run.
+// listScene is an engine or sdktest, with the handlers for one list. It records the jobs of the list that have run.
 type listScene struct {
 	*place
 	memory *sdktest.Engine // nil on a real engine
@@ -38,7 +38,7 @@ type listScene struct {
 	item    heddle.Kind[string, heddle.None]
 	adder   heddle.Kind[string, heddle.None]
 	flow    heddle.FlowKind[heddle.None, heddle.None]
-	ran     atomic.Int64
+	ran     sync.Map // the arguments of those jobs
 	wasCut  atomic.Bool
 	endCall context.CancelFunc // ends the context that fill gets
 }
@@ -114,9 +114,10 @@ type listCase struct {
 	name string
 	// fill may be called once per attempt.
 	fill       func(ctx context.Context, s *listScene, g *heddle.Group)
-	cuts       bool // the first long request is cut
-	interrupts bool // fill ends its context
-	wantJobs   int64
+	cuts       bool   // the first long request is cut
+	interrupts bool   // fill ends its context
+	onlyIn     string // the name of a place, or empty for all
+	wantJobs   int
 	wantError  string
 	wantLog    string
 }
@@ -131,8 +132,8 @@ var listCases = []listCase{
 			adders.Go(func() {
 				batch := g.Batch(fmt.Sprint("page-", page))
 				batch.AddAll(s.singleUse(page, page+10))
-				for range 10 {
-					g.Add(s.item.Job("")).After(batch).HoldOnFailure()
+				for job := range s.singleUse(page+10, page+20) {
+					g.Add(job).After(batch).HoldOnFailure()
 				}
 			})
 		}
@@ -152,6 +153,14 @@ var listCases = []listCase{
 			}
 			s.singleUse(30, listedJobs)(yield)
 		})
+	}},
+	{name: "the context ends in the callback", interrupts: true, onlyIn: "Flow.Batch", fill: func(ctx context.Context, s *listScene, g *heddle.Group) {
+		if s.wasCut.CompareAndSwap(false, true) {
+			s.endCall()
+			<-ctx.Done()
+			return
+		}
+		g.AddAll(s.singleUse(0, listedJobs))
 	}},
 	{name: "an addition inside the iterator", wantError: "inside an iterator", fill: func(_ context.Context, s *listScene, g *heddle.Group) {
 		g.AddAll(func(yield func(heddle.Job) bool) {
@@ -173,6 +182,9 @@ var listCases = []listCase{
 func TestAListIsStoredCompletelyOrNotAtAll(t *testing.T) {
 	for _, where := range listPlaces {
 		for _, c := range listCases {
+			if c.onlyIn != "" && c.onlyIn != where.name {
+				continue
+			}
 			t.Run(where.name+"/"+c.name, func(t *testing.T) {
 				t.Parallel()
 				newListScene(t, c, c.cuts && where.hasRequest).check(where, c)
@@ -200,11 +212,12 @@ func (s *listScene) check(where listPlace, c listCase) {
 	if err == nil {
 		err = s.await(run)
 	}
+	stored, distinct := s.countJobs()
 	switch {
 	case c.wantError == "" && err != nil, c.wantError != "" && !strings.Contains(fmt.Sprint(err), c.wantError):
 		s.t.Errorf("error: %v, want %q", err, c.wantError)
-	case s.ran.Load() != c.wantJobs:
-		s.t.Errorf("%d jobs ran, want %d", s.ran.Load(), c.wantJobs)
+	case stored != c.wantJobs || distinct != c.wantJobs:
+		s.t.Errorf("%d jobs were stored and %d distinct ones ran, want %d", stored, distinct, c.wantJobs)
 	case c.cuts && where.hasRequest && s.memory == nil && !s.wasCut.Load():
 		s.t.Error("no request was cut")
 	}
@@ -212,6 +225,26 @@ func (s *listScene) check(where listPlace, c listCase) {
 	if c.wantLog != "" && where.inHandler && s.memory == nil && len(s.log.with("level=WARN", c.wantLog, "iterators_test.go")) != 1 {
 		s.t.Errorf("want one warning %q in the log:\n%s", c.wantLog, s.log.String())
 	}
+}
+
+// countJobs counts the stored jobs of the list, except the cancelled ones of a batch that a flow has abandoned, and the
+// distinct jobs that have run.
+func (s *listScene) countJobs() (stored, distinct int) {
+	if s.memory != nil {
+		s.memory.Drain()
+		stored = len(sdktest.Calls(s.memory, s.item))
+	} else {
+		for job, err := range s.c.Jobs(s.ctx, heddle.JobFilter{Kind: s.item.Name()}) {
+			s.ok(err)
+			if job.State != heddle.StateCancelled {
+				stored++
+			}
+		}
+	}
+	for range s.ran.Range {
+		distinct++
+	}
+	return stored, distinct
 }
 
 func emptyListScene(p *place, c listCase) *listScene {
@@ -267,8 +300,8 @@ func (s *listScene) startWorker() {
 }
 
 func (s *listScene) register(r heddle.Registry) {
-	s.item.Do(r, func(context.Context, string) error {
-		s.ran.Add(1)
+	s.item.Do(r, func(_ context.Context, args string) error {
+		s.ran.Store(args, true)
 		return nil
 	})
 	s.adder.Do(r, func(ctx context.Context, how string) error {
