@@ -31,7 +31,7 @@ type reading struct {
 	firstJob   uint64
 	jobsDiffer bool
 	isComplete bool
-	hasShrunk  bool // it has fewer jobs than the unstored reading before it
+	hasShrunk  bool // it has fewer jobs than the unstored reading before it, or none after a reading that had some
 }
 
 var readingSeed = maphash.MakeSeed()
@@ -61,7 +61,7 @@ var errUsedUp = errors.New("the iterator no longer yields the jobs that an earli
 // list. location names the group in errors.
 func (s *sequence) read(ctx context.Context, location func() string, visit func(position int, job Job) error) error {
 	s.mu.Lock()
-	earlier, mayBeEmpty := s.unstored, s.mayBeEmpty
+	earlier, mayBeEmpty, hadJobs := s.unstored, s.mayBeEmpty, s.latest.jobs > 0
 	s.mu.Unlock()
 
 	var current reading
@@ -87,6 +87,7 @@ func (s *sequence) read(ctx context.Context, location func() string, visit func(
 		return &sequenceError{fmt.Errorf("%s: %w", location(), cutShortError(ctx))}
 	}
 	current.isComplete = true
+	current.hasShrunk = current.jobs == 0 && hadJobs
 	if isFromStart || (current.jobs == 0 && mayBeEmpty) {
 		return nil
 	}
@@ -183,6 +184,8 @@ func (b *builder) noteAccepted(ctx context.Context, c *Client) {
 	for _, s := range sequences {
 		var problem string
 		switch list := s.noteAccepted(); {
+		case list.isEmpty() && list.hasShrunk:
+			problem = "an iterator yielded no jobs, although it had some in an earlier call"
 		case list.isEmpty():
 			problem = "an iterator yielded no jobs"
 		case list.hasShrunk:

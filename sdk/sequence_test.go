@@ -255,7 +255,7 @@ func TestAWorkflowMayBeSubmittedAgainWithAnotherList(t *testing.T) {
 		loggedSequenceWarnings.Clear()
 		source := listSource{hasStamps: true}
 		wf := workflowOf(source.jobs)
-		for i, size := range []int{3, 5, 0, 2, 0} {
+		for i, size := range []int{0, 3, 5, 0, 2, 0, 0} {
 			source.size = size
 			if _, err := client.Submit(t.Context(), wf); err != nil {
 				t.Fatal(err)
@@ -264,8 +264,8 @@ func TestAWorkflowMayBeSubmittedAgainWithAnotherList(t *testing.T) {
 				t.Errorf("submission %d stored %d of %d jobs, after %d readings", i+1, stored, size, source.readings)
 			}
 		}
-		if text := log.String(); strings.Count(text, "yielded no jobs") != 1 || !strings.Contains(text, "sequence_test.go:") {
-			t.Errorf("want one warning with the line of AddAll: %s", text)
+		if text := log.String(); strings.Count(text, "sequence_test.go:") != 2 || strings.Count(text, "had some in an earlier call") != 1 {
+			t.Errorf("want one warning for an empty list, and one for a list that has become empty: %s", text)
 		}
 	})
 }
