@@ -37,6 +37,8 @@ const (
 	runningInterval  = time.Second
 	// The pause after a read is restFactor times as long as the read took, so that slow reads become rarer.
 	restFactor = 20
+	// maxWorkflowRest bounds that pause for a workflow, whose read takes seconds if it has a million jobs.
+	maxWorkflowRest = time.Minute
 	// maxWorkflowAge is how long the leader shows a workflow without reading it again, if it hears of no change.
 	maxWorkflowAge = 5 * time.Second
 	// keepAliveInterval is how often Watch sends although nothing has changed.

@@ -24,8 +24,10 @@ type workflowKey struct {
 
 // sharedWorkflow reads one workflow for all its viewers.
 type sharedWorkflow struct {
-	reading  *pace.Reading[*workflowState]
-	lastUsed time.Time // guarded by Pages.mu
+	reading *pace.Reading[*workflowState]
+	// These are guarded by Pages.mu.
+	lastUsed time.Time
+	commands uint64 // Pages.commands at that time
 }
 
 // workflowState is the result of one read of a workflow. It records when each card last changed, so that a viewer
@@ -62,9 +64,14 @@ func (p *Pages) sharedWorkflowOf(id uid.Workflow, view *heddlev1.View) *sharedWo
 			previous = nextState(previous, w, g, first)
 			return previous, nil
 		})
+		shared.reading.MaxRest = maxWorkflowRest
 		p.workflows[k] = shared
 	}
-	shared.lastUsed = now
+	commands := p.commands.Load()
+	if commands != shared.commands { // the operator wants to see the effect
+		shared.reading.ShortenRest()
+	}
+	shared.lastUsed, shared.commands = now, commands
 	return shared
 }
 

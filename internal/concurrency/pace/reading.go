@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// longestRest bounds the pause after a slow read.
+// longestRest bounds how long a caller waits for the pause after a slow read, and by default the pause itself.
 const longestRest = 10 * time.Second
 
 // Reading shares one read among all callers. It reads only on demand, and never
@@ -17,8 +17,9 @@ type Reading[T any] struct {
 	// Every is the least time from the start of one read to the start of the next.
 	Every time.Duration
 	// Rest makes slow reads rarer: the pause after a read is Rest times as long as
-	// the read took, up to ten seconds.
-	Rest int
+	// the read took, up to ten seconds or MaxRest, whichever is longer.
+	Rest    int
+	MaxRest time.Duration
 	// Go starts a read in a goroutine, which continues if the callers give up. They
 	// all get its error. If nil, a caller reads with its own context, and only that
 	// caller gets the error.
@@ -50,16 +51,18 @@ func (r *Reading[T]) Recent(ctx context.Context) (T, error) {
 }
 
 // Since returns a value whose read began at since or later. It waits for the read
-// that is under way and for the pause after it, unless ctx ends first.
+// that is under way and for the pause after it, unless ctx ends first. If that pause
+// still lasts over ten seconds, it returns the last value instead.
 func (r *Reading[T]) Since(ctx context.Context, since time.Time) (T, error) {
 	var none T
 	for {
 		r.mu.Lock()
-		if !r.began.IsZero() && !r.began.Before(since) {
+		under, pause := r.under, time.Until(r.next)
+		isResting := r.MaxRest > 0 && pause > longestRest
+		if !r.began.IsZero() && (!r.began.Before(since) || isResting) {
 			defer r.mu.Unlock()
 			return r.value, r.err
 		}
-		under, pause := r.under, time.Until(r.next)
 		mine := under == nil && pause <= 0
 		if mine {
 			r.under, r.started = make(chan struct{}), time.Now()
@@ -82,6 +85,15 @@ func (r *Reading[T]) Since(ctx context.Context, since time.Time) (T, error) {
 	}
 }
 
+// ShortenRest ends the current pause no later than it would end without MaxRest.
+func (r *Reading[T]) ShortenRest() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if latest := r.began.Add(r.took + longestRest); r.next.After(latest) {
+		r.next = latest
+	}
+}
+
 // read does the read that Since has begun, and wakes the callers that are waiting for it.
 func (r *Reading[T]) read(ctx context.Context) (T, error) {
 	defer func() { // also after a panic, from which a handler of the API recovers
@@ -99,6 +111,9 @@ func (r *Reading[T]) read(ctx context.Context) (T, error) {
 	// One slow read may be due to a busy database, so the quicker of the last two counts.
 	took := time.Since(r.started)
 	rest := min(time.Duration(r.Rest)*min(took, r.took), longestRest)
+	if err == nil {
+		rest = max(rest, min(time.Duration(r.Rest)*min(took, r.took), r.MaxRest))
+	}
 	r.value, r.err, r.began, r.took = value, err, r.started, took
 	r.next = r.started.Add(max(r.Every, took+rest))
 	return value, err

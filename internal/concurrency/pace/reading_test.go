@@ -132,6 +132,28 @@ func TestReadingRests(t *testing.T) {
 	}
 }
 
+// During a long pause, callers get the last value. They wait only for its last ten seconds.
+func TestReadingWithALongRest(t *testing.T) {
+	eitherWay(t, func(t *testing.T, r *Reading[time.Time], s *source) {
+		r.Rest, r.MaxRest, s.takes = 20, time.Minute, 2*time.Second
+		_, _ = r.Since(t.Context(), time.Now())
+		last, _ := r.Since(t.Context(), time.Now())
+		ended := time.Now()
+		if began, _ := r.Since(t.Context(), ended); !began.Equal(last) || time.Since(ended) != 0 {
+			t.Errorf("got a read from %v after %v, want the last one at once", began, time.Since(ended))
+		}
+		Wait(t.Context(), nil, 30*time.Second)
+		if began, _ := r.Since(t.Context(), ended); began.Sub(ended) != 40*time.Second {
+			t.Errorf("a pause of %v, want 40s", began.Sub(ended))
+		}
+		ended = time.Now()
+		r.ShortenRest()
+		if began, _ := r.Since(t.Context(), ended); began.Sub(ended) != longestRest {
+			t.Errorf("a shortened pause of %v", began.Sub(ended))
+		}
+	})
+}
+
 // A read in the background fails for all. A caller's read fails only for that caller.
 func TestReadingThatFails(t *testing.T) {
 	eitherWay(t, func(t *testing.T, r *Reading[time.Time], s *source) {
