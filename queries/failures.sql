@@ -144,7 +144,7 @@ SELECT f.workflow_id, f.node, f.route, f.key, f.finished_at, left(COALESCE(f.err
  WHERE f.finished_at <= @ended_by::timestamptz AND (@any_route::bool OR f.route = ANY(@routes::int4[]));
 
 -- name: FailedJobGroups :many
--- The failed jobs of a run but the resolved ones, by range of numbers as in GroupCounts. A batch tolerates either all jobs of
+-- The failed jobs of a run but the resolved ones, by range of numbers (from each of @los on). A batch tolerates either all jobs of
 -- a group or none, so node, the first job, stands for them. A flow, and a job that may be in a failure branch, has its own group.
 SELECT min(f.node)::int4 AS node, COALESCE(f.batch, 0)::int4 AS batch, COALESCE(f.flags, 0)::int4 AS flags, count(*) AS jobs
   FROM finished_jobs f
@@ -154,6 +154,25 @@ SELECT min(f.node)::int4 AS node, COALESCE(f.batch, 0)::int4 AS batch, COALESCE(
                  OR EXISTS (SELECT FROM edges e WHERE e.workflow_id = @id AND e.on_set & OutcomeSucceeded() = 0)
                 AND EXISTS (SELECT FROM edges e WHERE e.workflow_id = @id AND e.child = f.node OFFSET 0) THEN f.node END
  ORDER BY 1;
+
+-- name: FailedJobGroupsOfRuns :many
+-- As FailedJobGroups, for the latest failures of several runs, and including resolved ones. A small run is read whole. For the
+-- others, the index of failures is quicker.
+SELECT r.id::uuid AS id, g.node, g.batch, g.flags, g.jobs
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@are_small::bool[]) AS is_small, unnest(@max_jobs::int4[]) AS max_jobs) r
+ CROSS JOIN LATERAL (
+    SELECT min(f.node)::int4 AS node, COALESCE(f.batch, 0)::int4 AS batch, COALESCE(f.flags, 0)::int4 AS flags, count(*) AS jobs
+      FROM (SELECT i.node, i.batch, i.flags FROM finished_jobs i
+             WHERE r.is_small AND i.workflow_id = r.id AND i.outcome + 0 = OutcomeFailed() AND i.workflow_id BETWEEN @first::uuid AND @last::uuid
+            UNION ALL
+            (SELECT i.node, i.batch, i.flags FROM finished_jobs i
+              WHERE NOT r.is_small AND i.workflow_id = r.id AND i.outcome = OutcomeFailed() AND i.outcome <> OutcomeSucceeded()
+                AND i.workflow_id BETWEEN @first::uuid AND @last::uuid
+              ORDER BY i.finished_at DESC LIMIT r.max_jobs)) f
+     GROUP BY 2, 3, CASE WHEN f.flags & FlagFlow() <> 0
+                           OR EXISTS (SELECT FROM edges e WHERE e.workflow_id = r.id AND e.on_set & OutcomeSucceeded() = 0 AND e.workflow_id BETWEEN @first::uuid AND @last::uuid)
+                          AND EXISTS (SELECT FROM edges e WHERE e.workflow_id = r.id AND e.child = f.node AND e.workflow_id BETWEEN @first::uuid AND @last::uuid OFFSET 0) THEN f.node END
+     LIMIT @max_groups::int4) g;
 
 -- name: GivenUpRuns :many
 -- Those of some runs in which somebody has given up, and no job has failed since.

@@ -30,7 +30,7 @@ SELECT min(s.node)::int4 AS lo, max(s.node)::int4 AS hi
  GROUP BY s.span ORDER BY 1;
 
 -- name: NodesOfSpans :many
--- As NodesOfGraph, for some ranges of numbers, in their order.
+-- The nodes in some ranges of numbers, in their order, as the cards of a graph need them. A batch has route 0.
 SELECT n.node, n.batch, n.route, n.name, n.is_batch
   FROM (SELECT unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi) s
  CROSS JOIN LATERAL (

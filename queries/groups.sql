@@ -24,36 +24,21 @@ SELECT from_grp, to_grp, on_set, size FROM group_edges WHERE workflow_id = @work
 SELECT * FROM group_ranges WHERE workflow_id = @workflow_id;
 
 -- name: GroupCounts :many
--- Jobs of a workflow up to a number, by range of numbers (1: from los[1] on) and by state: 1 to
+-- Jobs of a workflow up to a number, by card (cards[i] from los[i] on, or -1 for none) and by state: 1 to
 -- 5 as in heddle.v1.State for open ones, of which those in @leased run;
 -- 10 + outcome for ended ones. The times are those of the ended jobs that have run. Those are also
 -- grouped by how many of the sorted repair_times precede their start.
-SELECT width_bucket(j.node, @los::int4[]) AS range,
+SELECT coalesce((@cards::int4[])[width_bucket(j.node, @los::int4[])], -1)::int4 AS card,
        (CASE WHEN j.state = StateBlocked() THEN APIStateBlocked() WHEN j.node = ANY(@leased::int4[]) THEN APIStateRunning() WHEN j.run_at <= @now::timestamptz THEN APIStateAvailable() WHEN j.attempt = 0 THEN APIStateScheduled() ELSE APIStateRetryable() END)::int4 AS state,
        (coalesce(j.flags, 0) & FlagProducer() <> 0)::bool AS is_producer, 0::int4 AS repairs_before,
        count(*) AS jobs, NULL::timestamptz AS first_start, NULL::timestamptz AS last_end
   FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node <= @last_node::int4 GROUP BY 1, 2, 3
 UNION ALL
-SELECT width_bucket(f.node, @los::int4[]), (10 + f.outcome)::int4, coalesce(f.flags, 0) & FlagProducer() <> 0,
+SELECT coalesce((@cards::int4[])[width_bucket(f.node, @los::int4[])], -1)::int4, (10 + f.outcome)::int4, coalesce(f.flags, 0) & FlagProducer() <> 0,
        coalesce(width_bucket(f.started_at, @repair_times::timestamptz[]), 0), count(*), min(f.started_at), max(f.finished_at) FILTER (WHERE f.started_at IS NOT NULL)
   FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node <= @last_node::int4 GROUP BY 1, 2, 3, 4;
 
 -- name: GroupBatchCounts :many
--- Batches of a workflow by range of numbers, state and outcome.
-SELECT width_bucket(b.node, @los::int4[]) AS range, b.state, b.outcome, count(*) AS batches
+-- Batches of a workflow by card as in GroupCounts, state and outcome.
+SELECT coalesce((@cards::int4[])[width_bucket(b.node, @los::int4[])], -1)::int4 AS card, b.state, b.outcome, count(*) AS batches
   FROM batches b WHERE b.workflow_id = @workflow_id GROUP BY 1, 2, 3;
-
--- name: NodesOfGraph :many
--- The structure of a graph, as its cards need it. A batch has route 0.
-SELECT j.node, COALESCE(j.batch, 0)::int4 AS batch, j.route, COALESCE(j.name, '')::text AS name, false AS is_batch
-  FROM jobs j WHERE j.workflow_id = @workflow_id
-UNION ALL
-SELECT f.node, COALESCE(f.batch, 0)::int4, f.route, COALESCE(f.name, '')::text, false
-  FROM finished_jobs f WHERE f.workflow_id = @workflow_id
-UNION ALL
-SELECT b.node, b.parent, 0::int4, COALESCE(b.name, '')::text, true
-  FROM batches b WHERE b.workflow_id = @workflow_id
- LIMIT @max_rows;
-
--- name: EdgesOfGraph :many
-SELECT parent, child, on_set FROM edges WHERE workflow_id = @workflow_id LIMIT @max_rows;

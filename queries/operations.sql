@@ -35,6 +35,10 @@ SELECT o.* FROM operations o
                OR EXISTS (SELECT FROM due_turns t WHERE t.operation_id = o.id OFFSET 0))
  ORDER BY o.id LIMIT @max_rows;
 
+-- name: TrialsInRun :many
+-- The bulk retries that are trying jobs of a run, and have not started on the rest of their selections.
+SELECT o.id FROM operations o WHERE o.finished_at IS NULL AND @id::uuid = ANY(o.tried_ids) AND o.changed <= cardinality(o.tried_ids) ORDER BY o.id;
+
 -- name: NoteTried :exec
 UPDATE operations SET tried_ids = tried_ids || @ids::uuid[], tried_nodes = tried_nodes || @nodes::int4[] WHERE id = @id;
 

@@ -17,6 +17,7 @@ WITH RECURSIVE up AS (
 SELECT up.node::int4 AS node, up.is_batch::bool AS is_batch, up.outcome::int2 AS outcome, up.flags::int4 AS flags,
        (up.order_flags & FlagObsolete() <> 0)::bool AS is_obsolete, (up.order_flags & FlagRetryOwed() <> 0)::bool AS is_retry_owed,
        (up.order_flags & FlagBehindRepair() <> 0)::bool AS is_behind_repair, (up.order_flags & FlagAwaitsCompensation() <> 0)::bool AS awaits_compensation,
+       (up.order_flags & FlagOnTrial() <> 0)::bool AS is_on_trial,
        coalesce((SELECT w.blocker FROM waiters w WHERE w.workflow_id = @workflow_id AND w.node = up.node), 0)::int4 AS blocker
   FROM up WHERE up.depth > 0 ORDER BY up.depth;
 

@@ -33,7 +33,7 @@ SELECT j.key, j.priority, min(j.run_at)::timestamptz AS first FROM jobs j
  GROUP BY j.key, j.priority ORDER BY j.key, j.priority LIMIT @max_streams::int4;
 
 -- name: TurnedAwayFrom :many
--- Of the first jobs of streams from a time on (null: now), those whose last attempt was throttled, or snoozed with one of the error
+-- Of the first @max_read jobs of streams from a time on (null: now), up to @max_rows whose last attempt was throttled, or snoozed with one of the error
 -- @codes: how many, the latest such attempt, and since when the job with the most of them is turned away.
 -- Declined jobs get a separate row, whose since is the start of an unbroken series of declines.
 -- part counts from 1. The latest comes last.
@@ -52,12 +52,13 @@ SELECT s.part::int4 AS part, l.jobs, l.finished_at, l.error, l.held, l.codec_fai
            first_value(left(COALESCE(a.error, ''), 1000)) OVER (PARTITION BY a.declined ORDER BY a.finished_at DESC)::text AS error,
            first_value(heddle_has_code(a.error_codes, a.error, 'heddle.held')) OVER (PARTITION BY a.declined ORDER BY a.finished_at DESC)::bool AS held,
            first_value(heddle_has_code(a.error_codes, a.error, 'heddle.codec')) OVER (PARTITION BY a.declined ORDER BY a.finished_at DESC)::bool AS codec_failed
-      FROM (SELECT n.workflow_id, n.node, n.turn, n.attempt FROM jobs n
-             WHERE n.state = StateReleased() AND n.route = s.route AND n.key = s.key AND n.priority = s.priority AND n.run_at >= COALESCE(s.low, statement_timestamp())
-             ORDER BY n.run_at LIMIT @max_rows::int4) j
+      FROM (SELECT * FROM (SELECT n.workflow_id, n.node, n.turn, n.attempt FROM jobs n
+                            WHERE n.state = StateReleased() AND n.route = s.route AND n.key = s.key AND n.priority = s.priority AND n.run_at >= COALESCE(s.low, statement_timestamp())
+                            ORDER BY n.run_at LIMIT @max_read::int4) due
+             WHERE due.turn > due.attempt LIMIT @max_rows::int4) j
      CROSS JOIN LATERAL (SELECT i.turn, i.attempt, i.how, i.error, i.error_codes, i.finished_at, (i.how = 3 AND heddle_has_code(i.error_codes, i.error, 'heddle.declined'))::bool AS declined FROM attempts i
                           WHERE i.workflow_id = j.workflow_id AND i.node = j.node ORDER BY i.turn DESC LIMIT 1) a
-     WHERE j.turn > j.attempt AND (a.declined OR a.how = 8 OR a.how = 3 AND EXISTS (SELECT FROM unnest(@codes::text[]) code WHERE heddle_has_code(a.error_codes, a.error, code)))
+     WHERE a.declined OR a.how = 8 OR a.how = 3 AND EXISTS (SELECT FROM unnest(@codes::text[]) code WHERE heddle_has_code(a.error_codes, a.error, code))
      ORDER BY a.declined, a.turn - a.attempt DESC, a.finished_at) l
  ORDER BY l.finished_at;
 

@@ -177,7 +177,7 @@ SELECT * FROM schedules WHERE name = @name;
 
 -- name: ListSchedules :many
 SELECT id, created_at, changed_at, paused_at, name, owner, paused_by, pause_note, spec, runs FROM schedules
- WHERE name > @after AND (@owner::text = '' OR owner = @owner) AND (@search::text = '' OR strpos(lower(name), lower(@search)) > 0)
+ WHERE name > @after AND (@owner::text = '' OR owner = @owner) AND (@search::text = '' OR strpos(lower(name COLLATE "C"), lower((sqlc.arg(search)::text) COLLATE "C")) > 0)
  ORDER BY name LIMIT @max_rows;
 
 -- name: LatestFires :many

@@ -22,6 +22,10 @@ type Views interface {
 	Events(ctx context.Context, id uid.Workflow, req *heddlev1.EventsRequest) (*heddlev1.EventsResponse, error)
 	// PlannedCards counts the jobs of a planned repair by card.
 	PlannedCards(ctx context.Context, preview *model.Preview, req *heddlev1.OperationServicePlanRequest) ([]*heddlev1.PlannedCard, error)
+	// LeavesFailures reports whether a planned repair leaves a failure in its run that is not tolerated.
+	LeavesFailures(ctx context.Context, preview *model.Preview) (bool, error)
+	// RunsOnHold returns Workflow.on_hold of some runs.
+	RunsOnHold(ctx context.Context, ids []uid.Workflow) (map[uid.Workflow]bool, error)
 	// ErrorsOfRuns returns Workflow.error of failed runs.
 	ErrorsOfRuns(ctx context.Context, ids []uid.Workflow) (map[uid.Workflow]string, error)
 	// Waiters returns open waits for a run and its nodes, and whether there are more.

@@ -36,6 +36,9 @@ func (s *operationService) Plan(ctx context.Context, req *connect.Request[heddle
 		if err == nil && plan.Preview != nil && req.Msg.GetMaxCards() > 0 {
 			cards, err = s.workflows.views.PlannedCards(ctx, plan.Preview, req.Msg)
 		}
+		if err == nil && plan.Preview != nil && plan.Preview.HasBlocked {
+			plan.Preview.MayShrink, err = s.workflows.views.LeavesFailures(ctx, plan.Preview)
+		}
 		switch {
 		case isCommandRefusal(err):
 			res.Plans = append(res.Plans, &heddlev1.Plan{Refused: model.Reason(err), Omitted: plan.Retry.Omitted.Total(), Results: plan.Retry.Results})

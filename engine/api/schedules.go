@@ -60,7 +60,7 @@ func (s *scheduleService) Put(ctx context.Context, req *connect.Request[heddlev1
 	if err != nil {
 		return nil, err
 	}
-	return respond(&heddlev1.ScheduleServicePutResponse{Changed: changed, Schedule: view}, s.hideForeignRuns(ctx, view.GetFires()))
+	return respond(&heddlev1.ScheduleServicePutResponse{Changed: changed, Schedule: view}, s.completeFires(ctx, view.GetFires()))
 }
 
 // Apply creates, changes and deletes the schedules of an owner, so that they match those in the request.
@@ -82,7 +82,7 @@ func (s *scheduleService) Get(ctx context.Context, req *connect.Request[heddlev1
 	if err != nil {
 		return nil, err
 	}
-	return respond(&heddlev1.ScheduleServiceGetResponse{Schedule: view}, s.hideForeignRuns(ctx, view.GetFires()))
+	return respond(&heddlev1.ScheduleServiceGetResponse{Schedule: view}, s.completeFires(ctx, view.GetFires()))
 }
 
 // List returns a page of schedules.
@@ -100,7 +100,7 @@ func (s *scheduleService) List(ctx context.Context, req *connect.Request[heddlev
 	for _, view := range res.GetSchedules() {
 		fires = append(fires, view.GetFires()...)
 	}
-	return respond(res, s.hideForeignRuns(ctx, fires))
+	return respond(res, s.completeFires(ctx, fires))
 }
 
 // Runs returns a page of a schedule's past times, each with its fate and its run.
@@ -117,21 +117,41 @@ func (s *scheduleService) Runs(ctx context.Context, req *connect.Request[heddlev
 	if err != nil {
 		return nil, err
 	}
-	if err := s.hideForeignRuns(ctx, res.GetFires()); err != nil {
+	if err := s.completeFires(ctx, res.GetFires()); err != nil {
 		return nil, err
 	}
 	return respond(res, s.showErrors(ctx, res.GetFires()))
 }
 
-// showErrors sets the errors of the failed runs that the caller may read.
-func (s *scheduleService) showErrors(ctx context.Context, fires []*heddlev1.Fire) error {
-	var failed []*heddlev1.Fire
-	var runs []uid.Workflow
+// completeFires hides the runs that are out of the caller's reach, and says which of the others are on hold.
+func (s *scheduleService) completeFires(ctx context.Context, fires []*heddlev1.Fire) error {
+	if err := s.hideForeignRuns(ctx, fires); err != nil {
+		return err
+	}
+	running, runs := firesInState(fires, heddlev1.State_STATE_RUNNING)
+	if len(runs) == 0 {
+		return nil
+	}
+	isOnHold, err := s.views.RunsOnHold(ctx, runs)
+	for i, run := range runs {
+		running[i].OnHold = isOnHold[run]
+	}
+	return err
+}
+
+// firesInState returns the fires whose runs have a state, and those runs.
+func firesInState(fires []*heddlev1.Fire, state heddlev1.State) (found []*heddlev1.Fire, runs []uid.Workflow) {
 	for _, fire := range fires {
-		if run, err := wire.WorkflowID("workflow_id", fire.GetWorkflowId()); err == nil && fire.GetState() == heddlev1.State_STATE_FAILED {
-			failed, runs = append(failed, fire), append(runs, run)
+		if run, err := wire.WorkflowID("workflow_id", fire.GetWorkflowId()); err == nil && fire.GetState() == state {
+			found, runs = append(found, fire), append(runs, run)
 		}
 	}
+	return found, runs
+}
+
+// showErrors sets the errors of the failed runs that the caller may read.
+func (s *scheduleService) showErrors(ctx context.Context, fires []*heddlev1.Fire) error {
+	failed, runs := firesInState(fires, heddlev1.State_STATE_FAILED)
 	const maxRuns = 50 // see Fire.error
 	runs = runs[:min(len(runs), maxRuns)]
 	if len(runs) == 0 {

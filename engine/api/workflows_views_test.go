@@ -23,6 +23,12 @@ func (fakePages) PlannedCards(context.Context, *model.Preview, *heddlev1.Operati
 	return nil, nil
 }
 
+func (fakePages) LeavesFailures(context.Context, *model.Preview) (bool, error) { return false, nil }
+
+func (fakePages) RunsOnHold(context.Context, []uid.Workflow) (map[uid.Workflow]bool, error) {
+	return nil, nil
+}
+
 func (fakePages) ErrorsOfRuns(context.Context, []uid.Workflow) (map[uid.Workflow]string, error) {
 	return nil, nil
 }

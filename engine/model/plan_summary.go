@@ -18,6 +18,8 @@ type Extent struct {
 	AreFlows bool
 	// AtLeast is true if more jobs may run.
 	AtLeast bool
+	// UpTo is true if fewer jobs may run.
+	UpTo bool
 	// OmitsDependents is true if Jobs has only the selected jobs, although work that depends on them may run too.
 	OmitsDependents bool
 	// Runs are the runs that contain the jobs. They are named only if the user has not chosen them.
@@ -32,8 +34,13 @@ func (e Extent) String() string {
 	if e.AreFlows {
 		text = countOf(e.Jobs, "flow")
 	}
-	if e.AtLeast {
+	switch {
+	case e.AtLeast && e.UpTo:
+		text = "about " + text
+	case e.AtLeast:
 		text = "at least " + text
+	case e.UpTo:
+		text = "up to " + text
 	}
 	if len(e.Runs) > 0 {
 		text += " in " + e.Runs.firstFew()
@@ -51,7 +58,7 @@ func (p *Plan) Extent(cards []*heddlev1.PlannedCard) Extent {
 	if p.Preview == nil {
 		return Extent{Jobs: retried, AtLeast: true}
 	}
-	extent := Extent{AtLeast: p.More || p.Preview.MayGrow}
+	extent := Extent{AtLeast: p.More || p.Preview.MayGrow, UpTo: p.Preview.MayShrink}
 	var flows int64
 	for _, job := range p.Preview.Jobs {
 		if job.OnlyAfterFailure {
@@ -89,7 +96,10 @@ func (p *Plan) Summary(extent Extent) *heddlev1.PlanSummary {
 	p.addRisksOfRepeats(&risks)
 	p.Retry.addRisks(&risks)
 	p.addOtherRisks(&risks)
-	return &heddlev1.PlanSummary{Runs: extent.String(), Omits: strings.Join(omits, ", "), Risks: risks, Jobs: extent.Jobs, AtLeast: extent.AtLeast || extent.OmitsDependents}
+	return &heddlev1.PlanSummary{
+		Runs: extent.String(), Omits: strings.Join(omits, ", "), Risks: risks, Jobs: extent.Jobs,
+		AtLeast: extent.AtLeast || extent.OmitsDependents, UpTo: extent.UpTo,
+	}
 }
 
 func (p *Plan) jobsPassedOver() (jobs int64) {

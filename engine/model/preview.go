@@ -13,6 +13,10 @@ type Preview struct {
 	Decided []int32
 	// MayGrow is true if more jobs may run: a producer or an open batch can add them, or more can fail before the command is sent.
 	MayGrow bool
+	// HasBlocked is true if some of the work would first wait for other work.
+	HasBlocked bool
+	// MayShrink is true if fewer jobs may run, because failures that the command leaves can keep the blocked ones from running.
+	MayShrink bool
 }
 
 // PlannedJob is a job that would run.
@@ -32,4 +36,9 @@ type JobSelection struct {
 	// Restarts is true if jobs that have succeeded, or have skipped themselves, are selected too.
 	Restarts         bool
 	OnlyAfterFailure bool
+}
+
+// Has reports whether a job in a batch lies within the selection.
+func (s JobSelection) Has(node, batch int32) bool {
+	return node >= s.Lo && node <= s.Hi && (s.Batch < 0 || s.Batch == batch)
 }

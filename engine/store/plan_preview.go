@@ -20,6 +20,7 @@ func (g *graph) preview() *model.Preview {
 		runsAgain := !node.IsBatch && !node.LeftOut && (change.Reset || node.RetryOwed && !was.RetryOwed)
 		addsJobs := node.Producer && runsAgain || hasLaterSteps && node.Producers.Total > 0 || node.IsBatch && node.Open && was.State == dag.Ended
 		preview.MayGrow = preview.MayGrow || addsJobs && !isSkipped(node.ID)
+		preview.HasBlocked = preview.HasBlocked || (change.Reset && node.State == dag.Blocked && !isSkipped(node.ID))
 		switch shown := g.outermostFlowOr(node.ID); {
 		case hasLaterSteps && shown == node.ID:
 			preview.Selections = append(preview.Selections, model.JobSelection{

@@ -15,7 +15,7 @@ import (
 // The recommended repair retries the failures that keep a run from succeeding, and failed compensation and cleanup.
 // This file finds the other failures, which it omits.
 
-// omitUnrecommended omits the jobs that need no repair, or that a retry cannot repair.
+// omitUnrecommended omits the jobs that the run can succeed without, or that a retry cannot repair.
 func (set *retrySet) omitUnrecommended() error {
 	var tolerated nodeList
 	for _, r := range set.runs {

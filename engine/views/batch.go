@@ -84,6 +84,13 @@ func (v *Views) readBatch(ctx context.Context, id uid.Workflow, node int32) (*he
 			return nil, err
 		}
 	}
+	if node == 0 && row.State != tables.StateEnded {
+		trials, err := v.explainTrials(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		resp.Reasons = append(resp.Reasons, trials...)
+	}
 	nested, err := v.readDB.NestedBatches(ctx, db.NestedBatchesParams{
 		WorkflowID: id,
 		Lo:         row.Lo,

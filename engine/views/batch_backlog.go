@@ -134,11 +134,11 @@ func (v *Views) addHoldsToBacklog(ctx context.Context, b *forecast.Backlog, batc
 	}
 	nodes, err := v.readDB.HoldingNodes(ctx, db.HoldingNodesParams{ID: batch.WorkflowID, Lo: batch.Lo, Hi: batch.Hi, MaxRows: maxHoldingNodes})
 	for _, n := range nodes {
-		path, err := v.readDB.NodePath(ctx, db.NodePathParams{WorkflowID: batch.WorkflowID, Node: n.Node})
+		name, err := v.nameByPath(ctx, batch.WorkflowID, n.Node)
 		if err != nil {
 			return err
 		}
-		held := forecast.HeldFailure{Node: n.Node, Text: nodeName(path, n.Node) + " has failed, and holds the jobs after it until it is retried or given up"}
+		held := forecast.HeldFailure{Node: n.Node, Text: name + " has failed, and holds the jobs after it until it is retried or resolved (given up)"}
 		if n.Route != 0 {
 			route, err := v.writer.Route(ctx, n.Route)
 			if err != nil {

@@ -71,7 +71,8 @@ func (fs *failures) flagHolds() {
 			continue
 		}
 		for _, node := range fs.outwardsFrom(f) {
-			f.isOnHold = f.isOnHold || node.outcome == dag.Failed && node.flags&tables.FlagHold != 0
+			const holds = tables.FlagHold | tables.FlagChildren // without continuations, nothing waits for the repair
+			f.isOnHold = f.isOnHold || (node.outcome == dag.Failed && node.flags&holds == holds)
 		}
 		f.isUndone = f.isUndone && !f.isOnHold
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/heddle-io/heddle/engine/internal/tolerance"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -44,6 +45,25 @@ func (fs *failures) readTolerance(ctx context.Context, q *db.Queries) error {
 		return err
 	}
 	return fs.flagTolerated(ctx, q)
+}
+
+// showTolerated sets Tolerated of jobs, given their rows.
+func (v *Views) showTolerated(ctx context.Context, rows []jobRow, jobs []*heddlev1.Job) error {
+	fs := &failures{}
+	var failed []*heddlev1.Job
+	for i, job := range jobs {
+		if dag.Outcome(rows[i].Outcome) == dag.Failed {
+			fs.all, failed = append(fs.all, failure{job: jobIDOf(&rows[i]), node: nestedNodeOf(&rows[i])}), append(failed, job)
+		}
+	}
+	if len(failed) == 0 {
+		return nil
+	}
+	err := fs.readTolerance(ctx, v.readDB)
+	for i, job := range failed {
+		job.Tolerated = fs.all[i].isTolerated
+	}
+	return err
 }
 
 // readSurroundings reads the batches and flows around the failures, and flags those with open marks.

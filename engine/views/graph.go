@@ -33,7 +33,7 @@ func cardLimit(maxCards int) (int, error) {
 
 // Graph returns the cards of the graph view, with their jobs counted by state. If there are more
 // than max_cards, some are merged; 0 means 400. The first read after an append computes the cards
-// again. If the graph is too large for that, all appended nodes go on one last card.
+// again; see loadCardSet.
 func (v *Views) Graph(ctx context.Context, id uid.Workflow, req *heddlev1.GraphRequest) (*heddlev1.GraphResponse, error) {
 	_, resp, err := v.WorkflowGraph(ctx, id, req)
 	return resp, err
@@ -151,6 +151,7 @@ func (v *Views) countJobsOnCards(ctx context.Context, f *cardFigures) error {
 	counts, err := v.readDB.GroupCounts(ctx, db.GroupCountsParams{
 		WorkflowID:  id,
 		Los:         cs.rangeStarts,
+		Cards:       cs.rangeCards,
 		LastNode:    cs.lastNode,
 		Now:         tables.TimeParam(f.now),
 		RepairTimes: f.repairs,
@@ -160,11 +161,8 @@ func (v *Views) countJobsOnCards(ctx context.Context, f *cardFigures) error {
 		return err
 	}
 	for _, c := range counts {
-		if c.Range < 1 || int(c.Range) > len(cs.rangeCards) {
-			continue // node 0 is not a job
-		}
-		at := cs.cardAt(int(c.Range) - 1)
-		if at < 0 {
+		at := c.Card
+		if !cs.hasCard(at) {
 			continue
 		}
 		card := f.cards[at]
@@ -258,16 +256,13 @@ func (v *Views) showBatchesOnCards(ctx context.Context, f *cardFigures) error {
 	if cs.merged == "" && cs.lastNode <= cs.lastLaidOut {
 		return nil
 	}
-	counts, err := v.readDB.GroupBatchCounts(ctx, db.GroupBatchCountsParams{WorkflowID: id, Los: cs.rangeStarts})
+	counts, err := v.readDB.GroupBatchCounts(ctx, db.GroupBatchCountsParams{WorkflowID: id, Los: cs.rangeStarts, Cards: cs.rangeCards})
 	if err != nil {
 		return err
 	}
 	for _, n := range counts {
-		if n.Range < 1 || int(n.Range) > len(cs.rangeCards) {
-			continue
-		}
-		at := cs.cardAt(int(n.Range) - 1)
-		if at < 0 || f.cards[at].Node != 0 {
+		at := n.Card
+		if !cs.hasCard(at) || f.cards[at].Node != 0 {
 			continue
 		}
 		tables.AddToCounts(f.cards[at].Counts, tables.BatchState(n.State, n.Outcome), n.Batches)

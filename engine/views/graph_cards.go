@@ -34,6 +34,8 @@ type cardSet struct {
 	hasCalls bool
 	// repairedVersion is 0 unless replaced nodes were removed. Their ranges have noCard too.
 	repairedVersion int32
+	// reusableUntil is zero unless the layout was large; see loadShownCards.
+	reusableUntil time.Time
 }
 
 // version increases whenever nodes other than calls are added, or nodes are replaced.
@@ -105,9 +107,9 @@ func (c *cardCache) put(id uid.Workflow, merging cardMerging, cs *cardSet) {
 	c.entries = c.entries[:min(len(c.entries), cardCacheSize)]
 }
 
-// loadCardSet returns the cards of a workflow that has the given number of nodes. The first read after
-// an append computes and stores them again. If the graph is too large for that, all appended nodes
-// go on one last card.
+// loadCardSet returns the cards of a workflow that has the given number of nodes. The first read after an append
+// computes them again, and stores them if the graph is small. Without merging.batches, a large graph keeps its stored
+// cards, and all appended nodes go on one last card.
 func (v *Views) loadCardSet(ctx context.Context, id uid.Workflow, merging cardMerging, nodes int32) (*cardSet, error) {
 	last := v.cardCache.get(id, merging)
 	if last != nil && last.nodeCount == nodes {
@@ -120,12 +122,18 @@ func (v *Views) loadCardSet(ctx context.Context, id uid.Workflow, merging cardMe
 	if err != nil {
 		return nil, err
 	}
-	laidOut := int32(1)
-	if len(ranges) > 0 {
-		laidOut = tables.NodesCoveredByCards(ranges[0].Los)
-	}
-	if nodes > laidOut {
-		if err := v.updateLayout(ctx, id, nodes, len(ranges) > 0); err != nil {
+	if nodes > nodesCoveredBy(ranges) {
+		didStore, err := v.storeLayout(ctx, id, nodes)
+		if err == nil && !didStore && merging.batches {
+			const hasCalls = false
+			if cs, err := v.layOutWorkflow(ctx, id, merging, []cardSpan{{1, nodes}}, nodes, hasCalls); cs != nil || err != nil {
+				return cs, err
+			}
+		}
+		if err == nil && !didStore && len(ranges) == 0 {
+			_, err = v.storeFirstLayout(ctx, id, nodes)
+		}
+		if err != nil {
 			return nil, err
 		}
 		ranges, stored, err = v.readCards(ctx, id)
@@ -137,10 +145,31 @@ func (v *Views) loadCardSet(ctx context.Context, id uid.Workflow, merging cardMe
 		return v.cardsOfLoneJob(ctx, id)
 	}
 	cs := newCardSet(nodes, &ranges[0], stored, merging)
-	if cs.lastNode <= cs.lastLaidOut || nodes > maxLayoutNodes {
-		v.cardCache.put(id, merging, cs)
-	}
+	v.cardCache.put(id, merging, cs)
 	return cs, nil
+}
+
+// nodesCoveredBy returns how many nodes have stored cards. Without any, it is 1, because a lone job needs none.
+func nodesCoveredBy(ranges []db.GroupRange) int32 {
+	if len(ranges) == 0 {
+		return 1
+	}
+	return tables.NodesCoveredByCards(ranges[0].Los)
+}
+
+// layOutWorkflow lays out and caches the cards of a workflow with so many nodes, of which spans has those that are not
+// calls. It returns nil as layOutAndCache does.
+func (v *Views) layOutWorkflow(ctx context.Context, id uid.Workflow, merging cardMerging, spans []cardSpan, nodes int32, hasCalls bool) (*cardSet, error) {
+	cached := func() *cardSet {
+		if cs := v.cardCache.get(id, merging); cs != nil && cs.nodeCount >= nodes {
+			return cs
+		}
+		return nil
+	}
+	return v.layOutAndCache(ctx, id, merging, spans, cached, func(cs *cardSet) {
+		cs.nodeCount, cs.hasCalls = nodes, hasCalls
+		v.cardCache.put(id, merging, cs)
+	})
 }
 
 // newCardSet makes a set of cards from the stored ones. If the workflow has more
@@ -247,11 +276,13 @@ func (cs *cardSet) cardOf(node int32) int32 {
 
 // cardAt returns the index of the card that the i-th range of nodes is on, or noCard.
 func (cs *cardSet) cardAt(i int) int32 {
-	if int(cs.rangeCards[i]) >= len(cs.cards) {
-		return noCard // the nodes were appended after the workflow was read
+	if !cs.hasCard(cs.rangeCards[i]) {
+		return noCard // such as nodes that were appended after the workflow was read
 	}
 	return cs.rangeCards[i]
 }
+
+func (cs *cardSet) hasCard(group int32) bool { return group >= 0 && int(group) < len(cs.cards) }
 
 // rangeEnd returns the last node of the i-th range.
 func (cs *cardSet) rangeEnd(i int) int32 {
@@ -263,7 +294,7 @@ func (cs *cardSet) rangeEnd(i int) int32 {
 
 // card returns a card by its index, which the API calls its group.
 func (cs *cardSet) card(group int32) (*layout.Card, error) {
-	if group < 0 || int(group) >= len(cs.cards) {
+	if !cs.hasCard(group) {
 		return nil, tables.Invalid("group is %d, but the workflow's diagram has only %d cards (groups of nodes)", group, len(cs.cards))
 	}
 	return &cs.cards[group], nil
@@ -310,8 +341,23 @@ type shownWorkflow struct {
 	cardSet *cardSet
 }
 
-// loadCards loads the cards of a workflow.
+// loadCards loads the cards of all nodes that a workflow has now.
 func (v *Views) loadCards(ctx context.Context, id uid.Workflow, req cardRequest) (*shownWorkflow, error) {
+	return v.loadCardsWith(ctx, id, req, v.loadCardSet)
+}
+
+// loadShownCards is loadCards for a request that refers to the cards of an earlier response. It accepts a recent large
+// layout although the workflow has grown since, or else each such request would cost seconds.
+func (v *Views) loadShownCards(ctx context.Context, id uid.Workflow, req cardRequest) (*shownWorkflow, error) {
+	return v.loadCardsWith(ctx, id, req, func(ctx context.Context, id uid.Workflow, merging cardMerging, nodes int32) (*cardSet, error) {
+		if last := v.cardCache.get(id, merging); last != nil && time.Now().Before(last.reusableUntil) {
+			return last, nil
+		}
+		return v.loadCardSet(ctx, id, merging, nodes)
+	})
+}
+
+func (v *Views) loadCardsWith(ctx context.Context, id uid.Workflow, req cardRequest, loadSet func(context.Context, uid.Workflow, cardMerging, int32) (*cardSet, error)) (*shownWorkflow, error) {
 	limit, err := cardLimit(int(req.GetMaxCards()))
 	if err != nil {
 		return nil, err
@@ -325,7 +371,7 @@ func (v *Views) loadCards(ctx context.Context, id uid.Workflow, req cardRequest)
 		return nil, err
 	}
 	merging := cardMerging{maxCards: limit, batches: req.GetMergeBatches()}
-	cs, err := v.loadCardSet(ctx, id, merging, nodes)
+	cs, err := loadSet(ctx, id, merging, nodes)
 	if err == nil && req.GetHideReplaced() {
 		cs, err = v.withoutReplacedNodes(ctx, id, merging, cs)
 	}

@@ -17,25 +17,18 @@ func (v *Views) cardsOfBatch(ctx context.Context, whole *shownWorkflow, batch in
 	if err != nil {
 		return nil, fmt.Errorf("cards of batch %s/%d: %w", whole.id, batch, err)
 	}
-	var cs *cardSet
-	if len(contents) <= maxLayoutNodes {
-		spans := []db.MemberSpansRow{{Lo: batch, Hi: batch}}
-		for _, node := range contents {
-			if last := &spans[len(spans)-1]; last.Hi == node-1 {
-				last.Hi = node
-			} else {
-				spans = append(spans, db.MemberSpansRow{Lo: node, Hi: node})
-			}
-		}
-		cs, err = v.layOutSpans(ctx, whole.id, whole.merging, spans)
+	spans := []cardSpan{{batch, batch}}
+	for _, node := range contents {
+		spans = appendSpan(spans, cardSpan{node, node})
 	}
+	cs, err := v.layOutSmall(ctx, whole.id, whole.merging, spans)
 	if cs == nil && err == nil {
 		return nil, tables.Invalid("batch %d is too large for a graph of its own; request the graph of the whole workflow", batch)
 	}
 	return cs, err
 }
 
-// readContentsOfBatch returns the nodes in a batch, at any depth and in ascending order. It stops above maxLayoutNodes.
+// readContentsOfBatch returns the nodes in a batch, at any depth and in ascending order. It stops above LayoutNodes.
 func (v *Views) readContentsOfBatch(ctx context.Context, whole *shownWorkflow, batch int32) ([]int32, error) {
 	_, row, err := v.readBatchRow(ctx, whole.id, batch)
 	if err != nil {
@@ -59,7 +52,7 @@ func (v *Views) readContentsOfBatch(ctx context.Context, whole *shownWorkflow, b
 	spans, err := v.readDB.MemberSpans(ctx, params)
 	var nodes []int32
 	for _, s := range spans {
-		for node := s.Lo; node <= s.Hi && len(nodes) <= maxLayoutNodes; node++ {
+		for node := s.Lo; node <= s.Hi && len(nodes) <= int(v.thresholds.LayoutNodes); node++ {
 			if !spansContain(omitted, node) && whole.cardSet.cardOf(node) != noCard {
 				nodes = append(nodes, node)
 			}

@@ -1,7 +1,6 @@
 package views
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -16,6 +15,9 @@ import (
 // To its workflow, a flow is one job. Its calls, and the nodes inside them, are on no card and in
 // no count of the workflow. The other nodes are called the workflow's own. This file makes the
 // cards of a workflow whose flows have made calls.
+
+// ownSpansWindow is how many nodes one statement reads to find the own ones.
+const ownSpansWindow = 200_000
 
 // ownBatches is the set of a workflow's batches that are not inside a flow. It is nil if the
 // workflow has no calls, and then contains every batch.
@@ -82,190 +84,88 @@ func (v *Views) cardsWithCalls(ctx context.Context, id uid.Workflow, merging car
 	if err != nil || own[id] == nil || nodes == 1 {
 		return nil, err
 	}
-	ownSpansAfter := func(node int32) ([]db.MemberSpansRow, error) {
-		return v.readDB.MemberSpans(ctx, db.MemberSpansParams{
-			WorkflowID: id,
-			Lo:         node + 1,
-			Hi:         nodes,
-			Batches:    slices.Collect(maps.Keys(own[id])),
-		})
+	keep := func(cs *cardSet) *cardSet {
+		cs.nodeCount, cs.hasCalls = nodes, true
+		v.cardCache.put(id, merging, cs)
+		return cs
 	}
-	var cs *cardSet
 	if last != nil && last.hasCalls && last.nodeCount < nodes {
-		added, err := ownSpansAfter(last.nodeCount)
+		added, err := v.readOwnSpans(ctx, id, own[id], cardSpan{last.nodeCount + 1, nodes})
 		if err != nil {
 			return nil, err
 		}
 		if len(added) == 0 {
-			cs = new(*last)
+			return keep(new(*last)), nil
 		}
 	}
-	if cs == nil {
-		cs, err = v.cardsOfOwnNodes(ctx, id, merging, ownSpansAfter)
-		if err != nil {
-			return nil, err
-		}
-	}
-	cs.nodeCount = nodes
-	cs.hasCalls = true
-	v.cardCache.put(id, merging, cs)
-	return cs, nil
-}
-
-// cardsOfOwnNodes makes the cards of a workflow's own nodes. ownSpansAfter returns the ranges of the own nodes after a given one.
-func (v *Views) cardsOfOwnNodes(ctx context.Context, id uid.Workflow, merging cardMerging, ownSpansAfter func(int32) ([]db.MemberSpansRow, error)) (*cardSet, error) {
 	ranges, stored, err := v.readCards(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	laidOut := int32(1)
-	if len(ranges) > 0 {
-		laidOut = tables.NodesCoveredByCards(ranges[0].Los)
-	}
-	added, err := ownSpansAfter(laidOut)
+	laidOut := nodesCoveredBy(ranges)
+	added, err := v.readOwnSpans(ctx, id, own[id], cardSpan{laidOut + 1, nodes})
 	if err != nil {
 		return nil, err
 	}
-	size := int32(0)
-	for _, s := range added {
-		size += s.Hi - s.Lo + 1
-	}
-	if size > 0 && laidOut+size <= maxLayoutNodes {
-		spans := append([]db.MemberSpansRow{{Lo: 1, Hi: laidOut}}, added...)
-		cs, err := v.layOutSpans(ctx, id, merging, spans)
-		if cs != nil || err != nil {
+	if len(added) > 0 {
+		const hasCalls = true
+		if cs, err := v.layOutWorkflow(ctx, id, merging, append([]cardSpan{{1, laidOut}}, added...), nodes, hasCalls); cs != nil || err != nil {
 			return cs, err
 		}
 	}
-	if len(ranges) == 0 && size > 0 && added[0].Lo == 2 {
-		didStore, err := v.layOutFirstNodes(ctx, id, added[0].Hi)
+	if len(ranges) > 0 {
+		return keep(storedCardsWithAdded(&ranges[0], stored, merging, added)), nil
+	}
+	if len(added) > 0 && added[0].lo == 2 {
+		didStore, err := v.storeFirstLayout(ctx, id, added[0].hi)
 		if err != nil {
 			return nil, err
 		}
 		if didStore {
-			return v.cardsOfOwnNodes(ctx, id, merging, ownSpansAfter)
+			return v.cardsWithCalls(ctx, id, merging, nodes, nil)
 		}
 	}
-	if len(ranges) == 0 {
-		return v.cardsOfLoneJob(ctx, id)
+	cs, err := v.cardsOfLoneJob(ctx, id)
+	if err != nil {
+		return nil, err
 	}
-	if size == 0 {
-		return newCardSet(laidOut, &ranges[0], stored, merging), nil
+	return keep(cs), nil
+}
+
+// readOwnSpans returns the own nodes within a span.
+func (v *Views) readOwnSpans(ctx context.Context, id uid.Workflow, own ownBatches, within cardSpan) (spans []cardSpan, err error) {
+	params := db.MemberSpansParams{WorkflowID: id, Batches: slices.Collect(maps.Keys(own))}
+	for params.Lo = within.lo; params.Lo <= within.hi; params.Lo = params.Hi + 1 {
+		params.Hi = params.Lo + min(within.hi-params.Lo, ownSpansWindow-1)
+		rows, err := v.readDB.MemberSpans(ctx, params)
+		if err != nil {
+			return nil, err
+		}
+		for _, r := range rows {
+			spans = appendSpan(spans, cardSpan{r.Lo, r.Hi})
+		}
 	}
-	// There are too many new nodes to lay out, so they all go on the card "appended".
-	cs := newCardSet(added[len(added)-1].Hi, &ranges[0], stored, merging)
+	return spans, nil
+}
+
+// storedCardsWithAdded returns the stored cards. It puts the own nodes that were added after them on the card "appended".
+func storedCardsWithAdded(ranges *db.GroupRange, stored *layout.Picture, merging cardMerging, added []cardSpan) *cardSet {
+	laidOut := tables.NodesCoveredByCards(ranges.Los)
+	if len(added) == 0 {
+		return newCardSet(laidOut, ranges, stored, merging)
+	}
+	cs := newCardSet(added[len(added)-1].hi, ranges, stored, merging)
 	group := int32(len(cs.cards) - 1)
 	card := &cs.cards[group]
-	card.Size = size
-	card.First = dag.ID(added[0].Lo)
+	card.Size = sizeOfSpans(added)
+	card.First = dag.ID(added[0].lo)
 	card.Node = 0
 	cs.rangeStarts = slices.Clone(cs.rangeStarts[:len(cs.rangeStarts)-1])
 	cs.rangeCards = cs.rangeCards[:len(cs.rangeCards)-1]
 	cs.assignFrom(laidOut+1, noCard)
 	for _, s := range added {
-		cs.assignFrom(s.Lo, group)
-		cs.assignFrom(s.Hi+1, noCard)
+		cs.assignFrom(s.lo, group)
+		cs.assignFrom(s.hi+1, noCard)
 	}
-	return cs, nil
-}
-
-// assignFrom puts the nodes from lo on onto a card. lo must not be less than the start of the last range.
-func (cs *cardSet) assignFrom(lo, group int32) {
-	if n := len(cs.rangeStarts) - 1; n >= 0 && cs.rangeStarts[n] == lo {
-		cs.rangeStarts = cs.rangeStarts[:n]
-		cs.rangeCards = cs.rangeCards[:n]
-	}
-	if n := len(cs.rangeStarts) - 1; n < 0 || cs.rangeCards[n] != group {
-		cs.rangeStarts = append(cs.rangeStarts, lo)
-		cs.rangeCards = append(cs.rangeCards, group)
-	}
-}
-
-// readSpans reads the graph of some ranges of nodes. It returns nil if they have too many edges.
-// The layout needs node numbers without gaps, so the nodes are renumbered: numbers[i] is the real number of node i.
-func (v *Views) readSpans(ctx context.Context, id uid.Workflow, spans []db.MemberSpansRow) (_ *layoutGraph, numbers []int32, _ error) {
-	var los, his []int32
-	for _, s := range spans {
-		los = append(los, s.Lo)
-		his = append(his, s.Hi)
-	}
-	var rows []db.NodesOfSpansRow
-	var links []db.EdgesOfSpansRow
-	var additions []db.AdditionsRow
-	err := v.inSnapshot(ctx, func(q *db.Queries) (err error) {
-		rows, err = q.NodesOfSpans(ctx, db.NodesOfSpansParams{WorkflowID: id, Los: los, His: his})
-		if err != nil {
-			return err
-		}
-		additions, err = q.Additions(ctx, db.AdditionsParams{ID: id})
-		if err != nil {
-			return err
-		}
-		links, err = q.EdgesOfSpans(ctx, db.EdgesOfSpansParams{WorkflowID: id, Los: los, His: his, MaxRows: maxLayoutEdges + 1})
-		return err
-	})
-	if err != nil || len(rows) == 0 || len(links) > maxLayoutEdges {
-		return nil, nil, err
-	}
-	numbers = []int32{0}
-	renumbered := map[int32]int32{}
-	nodes := make([]db.NodesOfGraphRow, len(rows))
-	for i, r := range rows {
-		numbers = append(numbers, r.Node)
-		renumbered[r.Node] = int32(i + 1)
-		nodes[i] = db.NodesOfGraphRow{Node: int32(i + 1), Batch: renumbered[r.Batch], Route: r.Route, Name: r.Name, IsBatch: r.IsBatch}
-	}
-	var edges []db.EdgesOfGraphRow
-	for _, e := range links {
-		if renumbered[e.Parent] != 0 && renumbered[e.Child] != 0 {
-			edges = append(edges, db.EdgesOfGraphRow{Parent: renumbered[e.Parent], Child: renumbered[e.Child], OnSet: e.OnSet})
-		}
-	}
-	g, err := v.newLayoutGraph(ctx, nodes, edges)
-	if g == nil {
-		return nil, nil, err
-	}
-	for i := range additions {
-		a := &additions[i]
-		a.ByNode = renumbered[a.ByNode]
-		a.FirstNode = renumbered[a.FirstNode]
-	}
-	g.drawAdditions(slices.DeleteFunc(additions, func(a db.AdditionsRow) bool { return a.ByNode == 0 || a.FirstNode == 0 }))
-	return g, numbers, nil
-}
-
-// layOutSpans lays out some ranges of nodes, or returns nil if they have too many edges. Such cards are not stored.
-func (v *Views) layOutSpans(ctx context.Context, id uid.Workflow, merging cardMerging, spans []db.MemberSpansRow) (*cardSet, error) {
-	g, numbers, err := v.readSpans(ctx, id, spans)
-	if g == nil {
-		return nil, err
-	}
-	all := layout.Group(g)
-	shown, mergedInto := merging.apply(all)
-	shown.Place()
-	last := numbers[g.Len()]
-	cs := &cardSet{
-		lastNode:    last,
-		lastLaidOut: last,
-		cards:       shown.Cards,
-		edges:       shown.Edges,
-		groups:      int32(shown.Groups),
-		merged:      string(shown.Merged),
-	}
-	for i := range cs.cards {
-		c := &cs.cards[i]
-		c.Batch = dag.ID(numbers[c.Batch])
-		c.Node = dag.ID(numbers[c.Node])
-		c.First = dag.ID(numbers[c.First])
-		c.Last = dag.ID(numbers[c.Last])
-	}
-	for n := 1; n < len(numbers); n++ {
-		at, found := slices.BinarySearchFunc(all.Los, n, func(lo dag.ID, n int) int { return cmp.Compare(int(lo), n) })
-		if !found {
-			at--
-		}
-		cs.assignFrom(numbers[n], mergedInto[all.Grps[at]])
-		cs.assignFrom(numbers[n]+1, noCard)
-	}
-	return cs, nil
+	return cs
 }

@@ -22,27 +22,34 @@ func (v *Views) withoutReplacedNodes(ctx context.Context, id uid.Workflow, mergi
 	for _, r := range replaced {
 		version += r.Hi - r.Lo + 1
 	}
-	if cached := v.repairedCardCache.get(id, merging); cached != nil && cached.version() == version && cached.hasCalls == all.hasCalls {
-		return cached, nil
-	}
-	spans, size := all.spansWithout(replaced)
-	var cs *cardSet
-	if size <= maxLayoutNodes {
-		cs, err = v.layOutSpans(ctx, id, merging, spans)
-		if err != nil {
-			return nil, err
+	cached := func() *cardSet {
+		if cs := v.repairedCardCache.get(id, merging); cs != nil && cs.version() == version && cs.hasCalls == all.hasCalls {
+			return cs
 		}
+		return nil
 	}
-	if cs == nil {
+	keep := func(cs *cardSet) {
+		cs.hasCalls, cs.repairedVersion = all.hasCalls, version
+		v.repairedCardCache.put(id, merging, cs)
+	}
+	if cs := cached(); cs != nil {
+		return cs, nil
+	}
+	spans := all.spansWithout(replaced)
+	var joined []cardSpan
+	for _, s := range spans {
+		joined = appendSpan(joined, s)
+	}
+	cs, err := v.layOutAndCache(ctx, id, merging, joined, cached, keep)
+	if cs == nil && err == nil {
 		cs = all.restrictedTo(spans)
+		keep(cs)
 	}
-	cs.hasCalls, cs.repairedVersion = all.hasCalls, version
-	v.repairedCardCache.put(id, merging, cs)
-	return cs, nil
+	return cs, err
 }
 
-// spansWithout returns the nodes that are on cards but not in the sorted ranges, and their number. Each span lies on one card.
-func (cs *cardSet) spansWithout(omitted []db.ReplacedRangesRow) (spans []db.MemberSpansRow, size int32) {
+// spansWithout returns the nodes that are on cards but not in the sorted ranges. Each span lies on one card.
+func (cs *cardSet) spansWithout(omitted []db.ReplacedRangesRow) (spans []cardSpan) {
 	for i, lo := range cs.rangeStarts {
 		if cs.cardAt(i) == noCard {
 			continue
@@ -59,19 +66,18 @@ func (cs *cardSet) spansWithout(omitted []db.ReplacedRangesRow) (spans []db.Memb
 			if len(omitted) > 0 {
 				hi = min(hi, omitted[0].Lo-1)
 			}
-			spans = append(spans, db.MemberSpansRow{Lo: lo, Hi: hi})
-			size += hi - lo + 1
+			spans = append(spans, cardSpan{lo, hi})
 			lo = hi + 1
 		}
 	}
-	return spans, size
+	return spans
 }
 
 // restrictedTo removes all other nodes from a graph that is too large for a new layout. Cards that become empty are dropped.
-func (cs *cardSet) restrictedTo(spans []db.MemberSpansRow) *cardSet {
-	spansOf := make([][]db.MemberSpansRow, len(cs.cards))
+func (cs *cardSet) restrictedTo(spans []cardSpan) *cardSet {
+	spansOf := make([][]cardSpan, len(cs.cards))
 	for _, s := range spans {
-		card := cs.cardOf(s.Lo)
+		card := cs.cardOf(s.lo)
 		spansOf[card] = append(spansOf[card], s)
 	}
 	out := &cardSet{lastNode: cs.lastNode, lastLaidOut: cs.lastLaidOut, groups: cs.groups, merged: cs.merged}
@@ -82,10 +88,7 @@ func (cs *cardSet) restrictedTo(spans []db.MemberSpansRow) *cardSet {
 			continue
 		}
 		card := cs.cards[i]
-		card.Box, card.First, card.Last, card.Size = newIndex[card.Box], dag.ID(own[0].Lo), dag.ID(own[len(own)-1].Hi), 0
-		for _, s := range own {
-			card.Size += s.Hi - s.Lo + 1
-		}
+		card.Box, card.First, card.Last, card.Size = newIndex[card.Box], dag.ID(own[0].lo), dag.ID(own[len(own)-1].hi), sizeOfSpans(own)
 		newIndex[int32(i)] = int32(len(out.cards))
 		out.cards = append(out.cards, card)
 	}
@@ -95,8 +98,8 @@ func (cs *cardSet) restrictedTo(spans []db.MemberSpansRow) *cardSet {
 		}
 	}
 	for _, s := range spans {
-		out.assignFrom(s.Lo, newIndex[cs.cardOf(s.Lo)])
-		out.assignFrom(s.Hi+1, noCard)
+		out.assignFrom(s.lo, newIndex[cs.cardOf(s.lo)])
+		out.assignFrom(s.hi+1, noCard)
 	}
 	return out
 }

@@ -16,7 +16,8 @@ func TestReplacedNodesAreRemovedFromStoredCards(t *testing.T) {
 		rangeStarts: []int32{1, 3, 5, 6},
 		rangeCards:  []int32{0, 1, 2, 3},
 	}
-	spans, size := all.spansWithout([]db.ReplacedRangesRow{{Lo: 2, Hi: 4}, {Lo: 7, Hi: 8}, {Lo: 9, Hi: 9}, {Lo: 12, Hi: 20}})
+	spans := all.spansWithout([]db.ReplacedRangesRow{{Lo: 2, Hi: 4}, {Lo: 7, Hi: 8}, {Lo: 9, Hi: 9}, {Lo: 12, Hi: 20}})
+	size := sizeOfSpans(spans)
 	cs := all.restrictedTo(spans)
 	var got []int32
 	for node := range int32(12) {

@@ -27,7 +27,7 @@ const maxPathSteps = 1000
 // to the one that released or added it. In the response, a batch that has ended comes after its members,
 // and any other batch before them.
 func (v *Views) CriticalPath(ctx context.Context, id uid.Workflow, req *heddlev1.CriticalPathRequest) (*heddlev1.CriticalPathResponse, error) {
-	w, err := v.loadCards(ctx, id, req)
+	w, err := v.loadShownCards(ctx, id, req)
 	if err != nil {
 		return nil, err
 	}

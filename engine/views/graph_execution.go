@@ -12,7 +12,6 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
-	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/dag/layout"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
@@ -200,7 +199,7 @@ func (v *Views) countToleratedOnCards(ctx context.Context, f *cardFigures) error
 	for groups := range slices.Chunk(all, v.thresholds.MaxFailures) {
 		fs := &failures{}
 		for _, g := range groups {
-			fs.all = append(fs.all, failure{job: uid.Job{Workflow: f.id, Node: g.Node}, node: nestedNode{container: g.Batch, flags: g.Flags, outcome: dag.Failed}})
+			fs.all = append(fs.all, firstOfGroup(uid.Job{Workflow: f.id, Node: g.Node}, g.Batch, g.Flags))
 		}
 		if err := fs.readTolerance(ctx, v.readDB); err != nil {
 			return err

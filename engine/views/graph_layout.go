@@ -2,6 +2,7 @@ package views
 
 import (
 	"context"
+	"slices"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/dag/layout"
@@ -10,11 +11,11 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// After an append, a graph with up to this many nodes and edges is laid out again when somebody
-// looks at it. In a larger graph, all appended nodes go on one card.
 const (
-	maxLayoutNodes = 20_000
-	maxLayoutEdges = 10 * maxLayoutNodes
+	// linksPerLayoutNode times thresholds.LayoutNodes bounds the edges and batches of a small graph.
+	linksPerLayoutNode = 10
+	// maxInheritedLines bounds the lines that a later page takes over from the first one.
+	maxInheritedLines = 16
 )
 
 // layoutGraph is a graph that was read from the database, as package layout needs it.
@@ -25,8 +26,9 @@ type layoutGraph struct {
 	names       []string
 	isBatch     []bool
 
-	kindNames []string
-	edges     []db.EdgesOfGraphRow
+	kindNames   []string
+	indexOfKind map[string]int32
+	edges       []dag.Edge
 }
 
 func (g *layoutGraph) Len() int                   { return len(g.batches) - 1 }
@@ -36,134 +38,110 @@ func (g *layoutGraph) Name(id dag.ID) string      { return g.names[id] }
 func (g *layoutGraph) Kind(id dag.ID) int32       { return g.kindIndexes[id] }
 func (g *layoutGraph) KindName(kind int32) string { return g.kindNames[kind] }
 func (g *layoutGraph) NumEdges() int              { return len(g.edges) }
-
-func (g *layoutGraph) Edge(i int) dag.Edge {
-	e := &g.edges[i]
-	return dag.Edge{Parent: dag.ID(e.Parent), Child: dag.ID(e.Child), On: dag.Outcome(e.OnSet)}
-}
+func (g *layoutGraph) Edge(i int) dag.Edge        { return g.edges[i] }
 
 var _ layout.Structure = (*layoutGraph)(nil)
 
-// updateLayout computes and stores the cards of a graph with n nodes. If the graph is too large, it
-// only makes sure that its first nodes have cards. Nodes and edges are only ever added to a graph,
-// so reading them needs no lock.
-func (v *Views) updateLayout(ctx context.Context, id uid.Workflow, n int32, hasCards bool) (err error) {
-	var g *layoutGraph
-	if n <= maxLayoutNodes {
-		g, err = v.readLayoutGraph(ctx, id, n)
-	}
-	switch {
-	case g != nil:
-		err = v.writer.LayOut(ctx, id, g)
-	case err == nil && !hasCards:
-		_, err = v.layOutFirstNodes(ctx, id, n)
-	}
-	return err
+// newLayoutGraph returns a graph that has only its root.
+func newLayoutGraph() *layoutGraph {
+	g := &layoutGraph{indexOfKind: map[string]int32{}}
+	g.addNode(dag.Root, "", "", false)
+	return g
 }
 
-// layOutFirstNodes stores the cards that a graph would have had if somebody had looked at it while it was small.
-// None of the first n nodes may be a call of a flow.
-func (v *Views) layOutFirstNodes(ctx context.Context, id uid.Workflow, n int32) (stored bool, err error) {
-	n = min(n, tables.MaxNodesWithLazyCards)
-	g, _, err := v.readSpans(ctx, id, []db.MemberSpansRow{{Lo: 1, Hi: n}})
-	if g == nil {
+func (g *layoutGraph) addNode(batch dag.ID, kind, name string, isBatch bool) {
+	index, isKnown := g.indexOfKind[kind]
+	if !isKnown {
+		index = int32(len(g.kindNames))
+		g.kindNames, g.indexOfKind[kind] = append(g.kindNames, kind), index
+	}
+	g.batches, g.kindIndexes = append(g.batches, batch), append(g.kindIndexes, index)
+	g.names, g.isBatch = append(g.names, name), append(g.isBatch, isBatch)
+}
+
+// readSmallGraph reads the graph of some spans. It returns nil if that is not small.
+func (v *Views) readSmallGraph(ctx context.Context, id uid.Workflow, spans []cardSpan) (*spanGraph, error) {
+	if sizeOfSpans(spans) > v.thresholds.LayoutNodes {
+		return nil, nil
+	}
+	return v.readSpans(ctx, id, spans, linksPerLayoutNode*int(v.thresholds.LayoutNodes))
+}
+
+// storeLayout computes and stores the cards of a workflow's first n nodes, unless they are too many. None of them may be
+// a call of a flow. Nodes and edges are only ever added to a graph, so reading them needs no lock.
+func (v *Views) storeLayout(ctx context.Context, id uid.Workflow, n int32) (didStore bool, err error) {
+	g, err := v.readSmallGraph(ctx, id, []cardSpan{{1, n}})
+	if g == nil || err != nil || g.Len() != int(n) {
 		return false, err
 	}
 	return true, v.writer.LayOut(ctx, id, g)
 }
 
-// readLayoutGraph reads a graph that is expected to have n nodes. It returns nil if the graph has
-// another number of nodes, or too many edges.
-func (v *Views) readLayoutGraph(ctx context.Context, id uid.Workflow, n int32) (*layoutGraph, error) {
-	var edges []db.EdgesOfGraphRow
-	var nodes []db.NodesOfGraphRow
-	var additions []db.AdditionsRow
-	err := v.inSnapshot(ctx, func(q *db.Queries) (err error) {
-		nodes, err = q.NodesOfGraph(ctx, db.NodesOfGraphParams{WorkflowID: id, MaxRows: maxLayoutNodes + 1})
-		if err != nil {
-			return err
-		}
-		additions, err = q.Additions(ctx, db.AdditionsParams{ID: id})
-		if err != nil {
-			return err
-		}
-		edges, err = q.EdgesOfGraph(ctx, db.EdgesOfGraphParams{WorkflowID: id, MaxRows: maxLayoutEdges + 1})
-		return err
-	})
-	if err != nil || len(nodes) != int(n) || len(edges) > maxLayoutEdges {
-		return nil, err // if nodes were appended just now, the next read lays them out
-	}
-	g, err := v.newLayoutGraph(ctx, nodes, edges)
-	if g != nil {
-		g.drawAdditions(additions)
-	}
-	return g, err
-}
-
-// newLayoutGraph makes a graph from rows. It returns nil unless the nodes are numbered from 1 without gaps.
-func (v *Views) newLayoutGraph(ctx context.Context, nodes []db.NodesOfGraphRow, edges []db.EdgesOfGraphRow) (*layoutGraph, error) {
-	n := int32(len(nodes))
-	g := &layoutGraph{
-		batches:     make([]dag.ID, n+1),
-		kindIndexes: make([]int32, n+1),
-		names:       make([]string, n+1),
-		isBatch:     make([]bool, n+1),
-		kindNames:   []string{""},
-		edges:       edges,
-	}
-	kindByRoute := map[int32]int32{0: 0}
-	kindByName := map[string]int32{"": 0}
-	seen := make([]bool, n+1)
-	for _, node := range nodes {
-		if node.Node < 1 || node.Node > n || seen[node.Node] || node.Batch >= node.Node {
-			return nil, nil
-		}
-		kind, known := kindByRoute[node.Route]
-		if !known {
-			name, err := v.writer.Route(ctx, node.Route)
-			if err != nil {
-				return nil, err
-			}
-			kind, known = kindByName[name.Kind]
-			if !known {
-				kind = int32(len(g.kindNames))
-				g.kindNames = append(g.kindNames, name.Kind)
-				kindByName[name.Kind] = kind
-			}
-			kindByRoute[node.Route] = kind
-		}
-		seen[node.Node] = true
-		g.batches[node.Node] = dag.ID(node.Batch)
-		g.kindIndexes[node.Node] = kind
-		g.names[node.Node] = node.Name
-		g.isBatch[node.Node] = node.IsBatch
-	}
-	for _, e := range g.edges {
-		if e.Parent < 1 || e.Parent > n || e.Child < 1 || e.Child > n {
-			return nil, nil
-		}
-	}
-	return g, nil
+// storeFirstLayout stores the cards that a graph of n nodes would have had if somebody had looked at it while it was small.
+func (v *Views) storeFirstLayout(ctx context.Context, id uid.Workflow, n int32) (didStore bool, err error) {
+	return v.storeLayout(ctx, id, min(n, tables.MaxNodesWithLazyCards, v.thresholds.LayoutNodes))
 }
 
 // drawAdditions adds lines from each job to the first nodes that it has added to the graph.
 // The lines are only drawn; they are not edges of the workflow.
+//
+// A job that adds one of its own kind usually reads a source page by page. A line between the two would give each page
+// its own rank, and so its own cards. The later page therefore takes the place of the first one instead.
 func (g *layoutGraph) drawAdditions(additions []db.AdditionsRow) {
-	hasLine := map[int32]bool{} // added nodes that already follow the job, or another node that it added
+	hasLine := make([]bool, len(g.batches)) // added nodes that already follow the job, or another node that it added
+	hasParent := make([]bool, len(g.batches))
+	linesOf := make(map[dag.ID][]dag.Edge, len(additions)) // of the jobs that have added nodes, without the lines to those
+	for _, a := range additions {
+		linesOf[dag.ID(a.ByNode)] = nil
+	}
+	note := func(node dag.ID, e dag.Edge) {
+		if lines, hasAdded := linesOf[node]; hasAdded && len(lines) < maxInheritedLines {
+			linesOf[node] = append(lines, e)
+		}
+	}
 	for _, e := range g.edges {
-		if a, added := db.AdditionOf(additions, e.Child); added && (e.Parent >= a.FirstNode || e.Parent == a.ByNode) {
-			hasLine[e.Child] = true
+		a, wasAdded := db.AdditionOf(additions, int32(e.Child))
+		followsAdder := wasAdded && int32(e.Parent) == a.ByNode
+		hasLine[e.Child] = hasLine[e.Child] || followsAdder || (wasAdded && int32(e.Parent) >= a.FirstNode)
+		hasParent[e.Child] = true
+		note(e.Child, e)
+		if !followsAdder {
+			note(e.Parent, e)
 		}
 	}
 	for _, a := range additions {
-		on := dag.Succeeded
+		adder, on := dag.ID(a.ByNode), dag.Succeeded
 		if a.AtOnce {
 			on = dag.Always
 		}
-		for node := a.FirstNode; node < a.FirstNode+a.Nodes && int(node) < len(g.batches); node++ {
-			if !hasLine[node] && g.batches[node] == g.batches[a.ByNode] {
-				g.edges = append(g.edges, db.EdgesOfGraphRow{Parent: a.ByNode, Child: node, OnSet: int16(on)})
+		for node := dag.ID(a.FirstNode); node < dag.ID(a.FirstNode+a.Nodes); node++ {
+			if hasLine[node] || g.batches[node] != g.batches[adder] {
+				continue
+			}
+			lines := []dag.Edge{{Parent: adder, Child: node, On: on}}
+			if g.kindIndexes[node] == g.kindIndexes[adder] && !hasParent[node] {
+				lines = withNodeReplaced(linesOf[adder], adder, node)
+				if g.names[node] == "" {
+					g.names[node] = g.names[adder]
+				}
+			}
+			for _, e := range lines {
+				g.edges = append(g.edges, e)
+				note(node, e)
 			}
 		}
 	}
+}
+
+// withNodeReplaced returns a copy of some edges, each of which has old at one end.
+func withNodeReplaced(edges []dag.Edge, old, replacement dag.ID) []dag.Edge {
+	edges = slices.Clone(edges)
+	for i := range edges {
+		if edges[i].Parent == old {
+			edges[i].Parent = replacement
+		} else {
+			edges[i].Child = replacement
+		}
+	}
+	return edges
 }

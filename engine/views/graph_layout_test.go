@@ -84,7 +84,7 @@ func TestCardsOfALoneJobThatGrew(t *testing.T) {
 		t.Fatalf("%v, %v", g, err)
 	}
 	// A workflow that is gone leaves no cards behind.
-	if err := s.updateLayout(t.Context(), uid.Workflow{1}, 0, true); err != nil {
+	if _, err := s.storeLayout(t.Context(), uid.Workflow{1}, 2); err != nil {
 		t.Error(err)
 	}
 	if n := queryInt(t, s, `SELECT count(*) FROM group_ranges WHERE workflow_id = $1`, uid.Workflow{1}); n != 0 {

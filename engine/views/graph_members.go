@@ -48,7 +48,7 @@ func spansContain(spans []cardSpan, node int32) bool {
 
 // Mosaic returns the state of every node on a card, in the order of their numbers.
 func (v *Views) Mosaic(ctx context.Context, id uid.Workflow, req *heddlev1.MosaicRequest) (*heddlev1.MosaicResponse, error) {
-	w, err := v.loadCards(ctx, id, req)
+	w, err := v.loadShownCards(ctx, id, req)
 	if err != nil {
 		return nil, err
 	}
@@ -120,7 +120,7 @@ func (v *Views) Members(ctx context.Context, id uid.Workflow, req *heddlev1.Memb
 	if after.ID != id {
 		return nil, tables.Invalid("page_token %q belongs to another workflow", req.GetPageToken())
 	}
-	w, err := v.loadCards(ctx, id, req)
+	w, err := v.loadShownCards(ctx, id, req)
 	if err != nil {
 		return nil, err
 	}

@@ -6,8 +6,10 @@ import (
 	"slices"
 
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // PlannedCards counts the jobs of a planned repair by the cards that Graph returns for the same options.
@@ -43,6 +45,36 @@ func (v *Views) PlannedCards(ctx context.Context, preview *model.Preview, req *h
 		}
 	}
 	return slices.DeleteFunc(cards, func(card *heddlev1.PlannedCard) bool { return card == nil }), nil
+}
+
+// LeavesFailures reports whether a planned repair leaves a failure in its run that is not tolerated. Such a failure can
+// keep the repair's blocked jobs from running.
+func (v *Views) LeavesFailures(ctx context.Context, preview *model.Preview) (bool, error) {
+	params := db.FailedJobGroupsParams{ID: preview.Run, LastNode: maxNode - 1, Los: []int32{1}}
+	for _, job := range preview.Jobs {
+		params.Resolved = append(params.Resolved, job.Node)
+	}
+	for _, s := range preview.Selections {
+		params.Los = append(params.Los, s.Lo, s.Hi+1) // so that no group is partly selected
+	}
+	slices.Sort(params.Los)
+	groups, err := v.readDB.FailedJobGroups(ctx, params)
+	if err != nil || len(groups) == 0 {
+		return false, err
+	}
+	own, _, err := v.readOwnBatches(ctx, []uid.Workflow{preview.Run})
+	if err != nil {
+		return false, err
+	}
+	left := &failures{}
+	for _, g := range groups {
+		isSelected := slices.ContainsFunc(preview.Selections, func(s model.JobSelection) bool { return s.Has(g.Node, g.Batch) })
+		if !isSelected && g.Flags&tables.FlagReplaced == 0 && own[preview.Run].has(g.Batch) && len(left.all) < v.thresholds.MaxFailures {
+			left.all = append(left.all, firstOfGroup(uid.Job{Workflow: preview.Run, Node: g.Node}, g.Batch, g.Flags))
+		}
+	}
+	err = left.readTolerance(ctx, v.readDB)
+	return slices.ContainsFunc(left.all, func(f failure) bool { return !f.isTolerated }), err
 }
 
 // plannedCards is indexed by card, and has nil for those on which nothing would run.

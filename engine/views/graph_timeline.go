@@ -48,7 +48,7 @@ func (v *Views) TimelineOf(ctx context.Context, id uid.Workflow, req *heddlev1.T
 	if after.ID != id {
 		return nil, tables.Invalid("page_token %q belongs to another workflow", req.GetPageToken())
 	}
-	shown, err := v.loadCards(ctx, id, req)
+	shown, err := v.loadShownCards(ctx, id, req)
 	if err != nil {
 		return nil, err
 	}

@@ -49,7 +49,8 @@ func (v *Views) Job(ctx context.Context, id uid.Job) (*heddlev1.Job, error) {
 	if _, err := v.showFlowStart(ctx, row, job); err != nil {
 		return nil, fmt.Errorf("job %s: %w", id, err)
 	}
-	if err := errors.Join(v.showTroubles(ctx, job), v.showBatchPaths(ctx, job), v.showIfOutOfDate(ctx, id, job), v.showIfObsolete(ctx, id, job)); err != nil {
+	if err := errors.Join(v.showTroubles(ctx, job), v.showTolerated(ctx, []jobRow{*row}, []*heddlev1.Job{job}),
+		v.showBatchPaths(ctx, job), v.showIfOutOfDate(ctx, id, job), v.showIfObsolete(ctx, id, job)); err != nil {
 		return nil, fmt.Errorf("job %s: %w", id, err)
 	}
 	keys := uniqueKeyFields{}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
@@ -101,4 +102,16 @@ func (v *Views) showLastErrors(ctx context.Context, rows []jobRow, jobs []*heddl
 		}
 	}
 	return err
+}
+
+// errorWordPattern returns a pattern for ILIKE that matches at least the errors which contain a word in lower case.
+// Postgres folds letters by the database's locale: under C only those of ASCII, and under a Turkish one not I to i.
+// The pattern therefore accepts anything in their place, and matchesError decides.
+func errorWordPattern(word string) string {
+	return "%" + strings.Map(func(r rune) rune {
+		if r > unicode.MaxASCII || r == 'i' {
+			return '%'
+		}
+		return r
+	}, tables.EscapeLike(word)) + "%"
 }

@@ -86,3 +86,19 @@ func TestErrorsOfJobsThatWaitForARetry(t *testing.T) {
 		t.Errorf("the operation takes %v, %v; want %v", still, err, waiting.Job)
 	}
 }
+
+// The test database has the locale C, in which Postgres folds only the letters of ASCII.
+func TestSearchesFindCapitalsOutsideASCII(t *testing.T) {
+	s := openStore(t)
+	reign := newReign(t, s)
+	for _, text := range []string{"Überweisung abgelehnt", "Ошибка соединения", "Unterweisung abgelehnt"} {
+		failure := finish(submitOne(t, s, lone("pay")).Ready[0], model.EndFailed)
+		failure.Error = text
+		mustFlush(t, s, reign, failure)
+	}
+	for _, search := range []string{"Überweisung", "überweisung ABGELEHNT", "Ошибка"} {
+		if found := pages(t, s, &heddlev1.JobServiceListRequest{PageSize: 10, Filter: &heddlev1.JobFilter{Error: &search}}); len(found) != 1 {
+			t.Errorf("%q finds %v", search, found)
+		}
+	}
+}

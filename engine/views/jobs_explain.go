@@ -102,8 +102,12 @@ func (v *Views) Explain(ctx context.Context, id uid.Job) (*heddlev1.JobServiceEx
 	if err != nil {
 		return nil, fmt.Errorf("explain job %s: %w", id, err)
 	}
-	resp.Reasons = slices.Concat(resp.Reasons, order, troubles, paused)
-	return resp, nil
+	var chunks []*heddlev1.Reason
+	if resp.GetState() == heddlev1.State_STATE_AVAILABLE {
+		chunks, err = v.explainChunks(ctx, id.Workflow)
+	}
+	resp.Reasons = slices.Concat(resp.Reasons, order, troubles, paused, chunks)
+	return resp, err
 }
 
 func (v *Views) explainParkedFlow(ctx context.Context, row *jobRow, now time.Time) ([]*heddlev1.Reason, error) {
@@ -228,8 +232,8 @@ func (v *Views) explainBlocked(ctx context.Context, row *jobRow) ([]*heddlev1.Re
 	return append(reasons, parents...), nil
 }
 
-// explainParents names the parents of a node that have not ended, and those that have failed with
-// HoldOnFailure. subject is what the sentences call the node.
+// explainParents names the parents of a node that have not ended, have failed with
+// HoldOnFailure, or are in a trial. subject is what the sentences call the node.
 func (v *Views) explainParents(ctx context.Context, id uid.Workflow, node int32, subject string) ([]*heddlev1.Reason, error) {
 	var reasons []*heddlev1.Reason
 	open, err := v.mainDB.OpenParents(ctx, db.OpenParentsParams{WorkflowID: id, Node: node, MaxRows: maxNodesInReason})
@@ -263,11 +267,12 @@ func (v *Views) explainParents(ctx context.Context, id uid.Workflow, node int32,
 		}
 		reasons = append(reasons, &heddlev1.Reason{
 			Code:  "parents",
-			Text:  fmt.Sprintf("%s is waiting until %s, %s retried, cancelled or given up", subject, names, verbs),
+			Text:  fmt.Sprintf("%s is waiting until %s, %s retried, cancelled or resolved (given up)", subject, names, verbs),
 			Nodes: held,
 		})
 	}
-	return reasons, nil
+	onTrial, err := v.explainParentsOnTrial(ctx, id, node, subject)
+	return append(reasons, onTrial...), err
 }
 
 // describeNodes describes nodes for a sentence: a single node by its name, and several by how many they are.
@@ -287,7 +292,7 @@ func (v *Views) describeNodes(ctx context.Context, id uid.Workflow, nodes []int3
 		if builtin.IsRecord(route.Kind, jobs[0].Name) {
 			return "a worker to prepare its list", err
 		}
-		return nodeName(jobs[0].Name, nodes[0]), err
+		return jobName(jobs[0].Name, route.Kind, nodes[0]), err
 	}
 	batches, err := v.mainDB.GetBatch(ctx, db.GetBatchParams{WorkflowID: id, Node: nodes[0]})
 	if err != nil || len(batches) == 0 {
@@ -298,6 +303,8 @@ func (v *Views) describeNodes(ctx context.Context, id uid.Workflow, nodes []int3
 		name += ", an open batch, which cannot finish until it is sealed (closed to new jobs)"
 	} else if incoming := decodeDetails(b.Details).Incoming; incoming > 0 {
 		name += fmt.Sprintf(", to which jobs are still being added (%d to go)", incoming)
+	} else if decodeDetails(b.Details).NumOnTrial > 0 {
+		name += ", which cannot finish until the trial of a bulk retry has ended"
 	}
 	return name, nil
 }
@@ -308,6 +315,28 @@ func nodeName(name string, node int32) string {
 		return fmt.Sprintf("node %d", node)
 	}
 	return fmt.Sprintf("%q", name)
+}
+
+// jobName is nodeName for a job, which it calls by its kind if it has no name.
+func jobName(name, kind string, node int32) string {
+	if name == "" && kind != "" {
+		return fmt.Sprintf("%q (node %d)", builtin.ShownKind(kind), node)
+	}
+	return nodeName(name, node)
+}
+
+// nameByPath returns the path of a node in quotes. A node without a path is named as by jobName.
+func (v *Views) nameByPath(ctx context.Context, id uid.Workflow, node int32) (string, error) {
+	path, err := v.mainDB.NodePath(ctx, db.NodePathParams{WorkflowID: id, Node: node})
+	if err != nil || path != "" {
+		return nodeName(path, node), err
+	}
+	jobs, err := v.mainDB.ViewJob(ctx, db.ViewJobParams{WorkflowID: id, Node: node})
+	if err != nil || len(jobs) == 0 {
+		return nodeName("", node), err
+	}
+	route, err := v.writer.Route(ctx, jobs[0].Route)
+	return jobName("", route.Kind, node), err
 }
 
 func (v *Views) explainPauses(ctx context.Context, row *jobRow) ([]*heddlev1.Reason, error) {

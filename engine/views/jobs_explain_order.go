@@ -170,7 +170,7 @@ func (a *ancestry) isInBranchOf(ctx context.Context, node, origin int32) (bool, 
 
 // isAboutBlocker reports whether a reason is one of explainBlocker.
 func isAboutBlocker(reason *heddlev1.Reason) bool {
-	return reason.GetCode() == "upstream" || reason.GetCode() == "compensation"
+	return reason.GetCode() == "upstream" || reason.GetCode() == "compensation" || reason.GetCode() == "trial"
 }
 
 // relationOf finds out why a waiter has its blocker.
@@ -180,6 +180,8 @@ func (a *ancestry) relationOf(ctx context.Context, waiter *db.OrderAncestryRow, 
 		return advice.BlockerSelf, nil
 	case blocker.has(waiter.Node):
 		return advice.BlockerMember, nil
+	case blocker.nodes[0].IsOnTrial && dag.Outcome(blocker.nodes[0].Outcome) != dag.None:
+		return advice.BlockerOnTrial, nil
 	case dag.Outcome(blocker.nodes[0].Outcome) == dag.Failed:
 		return advice.BlockerHeld, nil
 	}
@@ -316,10 +318,8 @@ func (a *ancestry) subject(ctx context.Context, i int) (string, error) {
 	return fmt.Sprintf("%s, which contains %s,", name, a.noun()), err
 }
 
-// nameByPath returns the path of a node in quotes, or its number if it has no path.
 func (a *ancestry) nameByPath(ctx context.Context, node int32) (string, error) {
-	path, err := a.v.mainDB.NodePath(ctx, db.NodePathParams{WorkflowID: a.run, Node: node})
-	return nodeName(path, node), err
+	return a.v.nameByPath(ctx, a.run, node)
 }
 
 // outcomesText returns a set of outcomes as a predicate, such as "failed or was cancelled".

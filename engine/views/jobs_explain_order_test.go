@@ -99,7 +99,7 @@ func TestAnOrdinarySkipNamesItsCause(t *testing.T) {
 		dag.Edge{Parent: 2, Child: 3, On: dag.Succeeded}, dag.Edge{Parent: 4, Child: 5, On: dag.Succeeded})
 	r.endReady(model.EndFailed)
 	r.wantLastReason(4, "condition", `"tests", which contains the job, was skipped: it runs only if "build/linux" succeeded, but "build/linux" failed`)
-	r.wantLastReason(5, "condition", `the job was skipped: it runs only if node 4 succeeded, but node 4 was skipped`)
+	r.wantLastReason(5, "condition", `the job was skipped: it runs only if "k" (node 4) succeeded, but "k" (node 4) was skipped`)
 }
 
 func TestARetrySelectsSkippedJobsOnlyOnRequest(t *testing.T) {

@@ -124,7 +124,7 @@ func (v *Views) newJobFilter(ctx context.Context, req *heddlev1.JobServiceListRe
 		f.batch = asked.GetBatch()
 	}
 	for _, word := range f.errorWords {
-		f.errorPatterns = append(f.errorPatterns, "%"+tables.EscapeLike(word)+"%")
+		f.errorPatterns = append(f.errorPatterns, errorWordPattern(word))
 	}
 	if f.errorGroup != "" {
 		f.errorPatterns = append(f.errorPatterns, tables.ErrorGroupPattern(f.errorGroup))

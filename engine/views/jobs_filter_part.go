@@ -82,7 +82,10 @@ func (f *jobFilter) narrowToBatchesWithin(ctx context.Context, v *Views, batch i
 
 func (f *jobFilter) narrowToCard(ctx context.Context, v *Views, node int32, mergeBatches bool) error {
 	req := &heddlev1.GraphRequest{MaxCards: cardsOfAdminPage, HideReplaced: true, MergeBatches: mergeBatches}
-	shown, err := v.loadCards(ctx, *f.workflow, req)
+	shown, err := v.loadShownCards(ctx, *f.workflow, req)
+	if err == nil && node > shown.cardSet.lastNode {
+		shown, err = v.loadCards(ctx, *f.workflow, req)
+	}
 	if err == nil && shown.cardSet.cardOf(node) == noCard {
 		req.HideReplaced = false // the node itself was replaced
 		shown, err = v.loadCards(ctx, *f.workflow, req)

@@ -30,7 +30,7 @@ func TestCardsAgree(t *testing.T) {
 			// Too large for another layout: what comes now is on a card of its own.
 			n := int32(len(states) + 1)
 			exec(t, s, `INSERT INTO jobs (workflow_id, run_at, node, route, state, priority, max_attempts, batch) SELECT $1, now(), $2, min(id), 1, 2, 10, 0 FROM routes`, id, n)
-			exec(t, s, `UPDATE workflows SET next_node = $2, total = total + 1 WHERE id = $1`, id, maxLayoutNodes+2)
+			exec(t, s, `UPDATE workflows SET next_node = $2, total = total + 1 WHERE id = $1`, id, s.Views.thresholds.LayoutNodes+2)
 			states[n] = heddlev1.State_STATE_AVAILABLE
 		}
 		for _, maxCards := range []int32{0, 7, 2} {

@@ -113,12 +113,14 @@ func (p *streamSample) add(s db.StreamEndsRow, from time.Time) {
 }
 
 // readHeldBack looks for jobs that are held back among the first jobs of each part, at most maxJobs of each.
-func (p *streamSample) readHeldBack(ctx context.Context, q *db.Queries, codes []string, maxJobs int) ([]db.TurnedAwayFromRow, error) {
+// Over all parts, it may also skip maxSkipped jobs that no worker has postponed.
+func (p *streamSample) readHeldBack(ctx context.Context, q *db.Queries, codes []string, maxJobs, maxSkipped int) ([]db.TurnedAwayFromRow, error) {
 	if len(p.Routes) == 0 {
 		return nil, nil
 	}
 	p.Codes = codes
 	p.MaxRows = int32(min(maxJobs, max(minSampledJobs, maxCount/len(p.Routes))))
+	p.MaxRead = p.MaxRows + int32(maxSkipped/len(p.Routes))
 	return q.TurnedAwayFrom(ctx, p.TurnedAwayFromParams)
 }
 
@@ -239,7 +241,7 @@ func (v *Views) addRefusals(ctx context.Context, byName map[string]*model.Closin
 			}
 		}
 	}
-	heldBack, err := sinceClosing.readHeldBack(ctx, v.readDB, []string{errcode.Held}, maxSampledJobsOfClosing)
+	heldBack, err := sinceClosing.readHeldBack(ctx, v.readDB, []string{errcode.Held}, maxSampledJobsOfClosing, 0)
 	for _, r := range heldBack {
 		if r.Declined {
 			continue
@@ -252,7 +254,7 @@ func (v *Views) addRefusals(ctx context.Context, byName map[string]*model.Closin
 
 // addHeldBackProblems adds a problem for each kind that has held-back or declined jobs in the sample.
 func (v *Views) addHeldBackProblems(ctx context.Context, notDue *streamSample, found *model.Problems) error {
-	rows, err := notDue.readHeldBack(ctx, v.readDB, heldBackCodes, maxSampledJobs)
+	rows, err := notDue.readHeldBack(ctx, v.readDB, heldBackCodes, maxSampledJobs, v.thresholds.MaxDelayedJobs)
 	if err != nil {
 		return err
 	}

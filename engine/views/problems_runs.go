@@ -119,6 +119,7 @@ func (run *runFailures) workflow(row *db.Workflow) *heddlev1.Workflow {
 		State:      tables.BatchState(row.State, row.Outcome),
 		CreatedAt:  tables.ProtoTimeOfColumn(row.CreatedAt),
 		FinishedAt: tables.ProtoTimeOfColumn(row.FinishedAt),
+		OnHold:     run.isOnHold,
 		Error:      shortError(cause.error),
 		ErrorJob:   cause.job.String(),
 	}

@@ -117,6 +117,18 @@ func TestJobsThatWereTurnedAway(t *testing.T) {
 	}
 }
 
+func TestDelayedJobsDoNotHideOneThatIsHeldBack(t *testing.T) {
+	s := openStore(t)
+	throttled := tried(t, s, newReign(t, s), submitOne(t, s, lone("smtp")).Ready[0], model.EndThrottled, "busy", time.Hour)
+	exec(t, s, `INSERT INTO jobs (workflow_id, run_at, node, route, key, state, priority, max_attempts, batch)
+		SELECT $2, now() + interval '30 minutes', n, route, key, state, priority, max_attempts, 0 FROM jobs, generate_series(1, $3::int4) n WHERE workflow_id = $1`,
+		throttled.Job.Workflow, newID(), 2*maxSampledJobs)
+	found, err := s.Problems(t.Context(), model.ProblemSearch{Serves: func(_, _ string) (bool, bool) { return true, true }})
+	if err != nil || len(found.All) != 1 || found.All[0].GetTitle() != "smtp is held back" {
+		t.Errorf("the problems are %v, %v", found, err)
+	}
+}
+
 // The code decides, not the text. Declined and held-back jobs of one stream are separate problems, and the declines of an
 // earlier deploy do not make a problem older.
 func TestDeclinedJobs(t *testing.T) {

@@ -48,6 +48,8 @@ type Views struct {
 	cardCache   *cardCache
 	// repairedCardCache has the cards without replaced nodes.
 	repairedCardCache *cardCache
+	// largeLayout has a value while a large graph is being laid out.
+	largeLayout chan struct{}
 }
 
 // New returns the views of a database.
@@ -64,6 +66,7 @@ func New(server *pg.Server, writer Writer) *Views {
 		cardCache:   new(cardCache),
 
 		repairedCardCache: new(cardCache),
+		largeLayout:       make(chan struct{}, 1),
 	}
 }
 

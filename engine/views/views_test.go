@@ -489,7 +489,7 @@ func TestGraphCards(t *testing.T) {
 		t.Errorf("merged cards count %d nodes", total)
 	}
 	exec(t, s, `INSERT INTO jobs (workflow_id, run_at, node, route, state, priority, max_attempts, batch) VALUES ($1, now() - interval '1 minute', 8, 1, 1, 2, 10, 0)`, id)
-	exec(t, s, `UPDATE workflows SET next_node = $2, total = total + 1 WHERE id = $1`, id, maxLayoutNodes+2) // too large for another layout
+	exec(t, s, `UPDATE workflows SET next_node = $2, total = total + 1 WHERE id = $1`, id, s.Views.thresholds.LayoutNodes+2) // too large for another layout
 	g, err = s.Graph(ctx, id, nil)
 	if err != nil || g.Cards[len(g.Cards)-1].Label != "appended" || g.Cards[len(g.Cards)-1].Counts.Available != 1 {
 		t.Errorf("appended: %v, %v", g, err)

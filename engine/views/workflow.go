@@ -22,7 +22,8 @@ import (
 
 // Workflow returns a workflow with its counts and batches. A lone job is shown as a workflow with one
 // node. Ended jobs are counted by the counters of the batches, so the cost depends on the number of open
-// jobs. Only after a repair may it read finished ones, to find out-of-date and incomplete work. If there is no such run, the error is model.ErrNotFound.
+// and failed jobs. Only after a repair may it read other finished ones, to find out-of-date and incomplete work.
+// If there is no such run, the error is model.ErrNotFound.
 func (v *Views) Workflow(ctx context.Context, id uid.Workflow) (*heddlev1.Workflow, error) {
 	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
@@ -96,7 +97,8 @@ func (v *Views) readWorkflow(ctx context.Context, id uid.Workflow) (*heddlev1.Wo
 	if err := errors.Join(v.countOpenNodes(ctx, id, now, own[id], w.Jobs, members), keys.fill(ctx, v.readDB), v.showIncomplete(ctx, &row, w)); err != nil {
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
-	if err := errors.Join(v.countItems(ctx, batches, w.Batches, now), v.showExecutions(ctx, []uid.Workflow{id}, own, []*heddlev1.Workflow{w})); err != nil {
+	ids, one := []uid.Workflow{id}, []*heddlev1.Workflow{w}
+	if err := errors.Join(v.countItems(ctx, batches, w.Batches, now), v.showExecutions(ctx, ids, own, one), v.showFailures(ctx, ids, own, one)); err != nil {
 		return nil, fmt.Errorf("workflow %s: %w", id, err)
 	}
 	return w, nil

@@ -116,7 +116,11 @@ func (v *Views) addIncomplete(ctx context.Context, id uid.Workflow, w *heddlev1.
 		if err != nil {
 			return err
 		}
-		w.Incomplete = append(w.Incomplete, &heddlev1.IncompleteNode{Node: node, Path: path, Text: fmt.Sprintf(format, nodeName(path, node))})
+		name, err := v.nameByPath(ctx, id, node)
+		if err != nil {
+			return err
+		}
+		w.Incomplete = append(w.Incomplete, &heddlev1.IncompleteNode{Node: node, Path: path, Text: fmt.Sprintf(format, name)})
 	}
 	return nil
 }

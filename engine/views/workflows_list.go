@@ -89,6 +89,7 @@ func (v *Views) workflowsFromRows(ctx context.Context, rows []db.Workflow) ([]*h
 	return shown, errors.Join(
 		v.countOpenJobsOfList(ctx, rows, own, shown),
 		v.showExecutions(ctx, ids, own, shown),
+		v.showFailures(ctx, ids, own, shown),
 		keys.fill(ctx, v.readDB),
 		v.showWorkflowTroubles(ctx, ids, shown),
 		v.showChains(ctx, ids, shown),

@@ -11,6 +11,8 @@ type Problems struct {
 	FailurePage int
 	// FailureSearchTime is how long each stage of the search for failures may continue to read more pages.
 	FailureSearchTime time.Duration
+	// FailuresOfRuns is how many failed jobs one response reads to find the holds and tolerated failures of its runs.
+	FailuresOfRuns int32
 	// MaxUnsuccessfulRuns is how many unfinished runs with failures are examined, and how many finished ones.
 	MaxUnsuccessfulRuns int
 	// SmallRunNodes is the size up to which all jobs of a run are read to find its failures.
@@ -27,6 +29,8 @@ type Problems struct {
 	StreamsProbed int
 	// MaxStreamsRead is how many streams such a scan returns for a route.
 	MaxStreamsRead int
+	// MaxDelayedJobs is how many jobs that are not due yet are read, over all streams, to find those that are held back.
+	MaxDelayedJobs int
 	// MaxRunningSkipped is how many running jobs of a route are skipped to find one that is waiting.
 	MaxRunningSkipped int
 
@@ -39,6 +43,7 @@ var defaultProblems = Problems{
 	MaxFailures:         10_000,
 	FailurePage:         1000,
 	FailureSearchTime:   time.Second,
+	FailuresOfRuns:      200_000,
 	MaxUnsuccessfulRuns: 10_000,
 	SmallRunNodes:       1000,
 	MaxTroubledFlows:    10_000,
@@ -47,6 +52,7 @@ var defaultProblems = Problems{
 	MaxClosings:         1000,
 	StreamsProbed:       100,
 	MaxStreamsRead:      2000,
+	MaxDelayedJobs:      200_000,
 	MaxRunningSkipped:   1000,
 	MaxOpenNotified:     30,
 	MaxNotifiedPerDay:   500,

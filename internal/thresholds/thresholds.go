@@ -11,11 +11,12 @@ type Set struct {
 	Writes
 	Reads
 	Problems
+	Graphs
 }
 
 // Default returns the thresholds of a production engine.
 func Default() Set {
-	return Set{Writes: defaultWrites, Reads: defaultReads, Problems: defaultProblems}
+	return Set{Writes: defaultWrites, Reads: defaultReads, Problems: defaultProblems, Graphs: defaultGraphs}
 }
 
 // linkedProfile is empty in a released program. A test that runs the engine as a separate process sets it with

@@ -295,7 +295,7 @@ type FailedJobGroupsRow struct {
 	Jobs  int64
 }
 
-// The failed jobs of a run but the resolved ones, by range of numbers as in GroupCounts. A batch tolerates either all jobs of
+// The failed jobs of a run but the resolved ones, by range of numbers (from each of @los on). A batch tolerates either all jobs of
 // a group or none, so node, the first job, stands for them. A flow, and a job that may be in a failure branch, has its own group.
 func (q *Queries) FailedJobGroups(ctx context.Context, arg FailedJobGroupsParams) ([]FailedJobGroupsRow, error) {
 	rows, err := q.db.Query(ctx, failedJobGroups,
@@ -312,6 +312,76 @@ func (q *Queries) FailedJobGroups(ctx context.Context, arg FailedJobGroupsParams
 	for rows.Next() {
 		var i FailedJobGroupsRow
 		if err := rows.Scan(
+			&i.Node,
+			&i.Batch,
+			&i.Flags,
+			&i.Jobs,
+		); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
+const failedJobGroupsOfRuns = `-- name: FailedJobGroupsOfRuns :many
+SELECT r.id::uuid AS id, g.node, g.batch, g.flags, g.jobs
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::bool[]) AS is_small, unnest($3::int4[]) AS max_jobs) r
+ CROSS JOIN LATERAL (
+    SELECT min(f.node)::int4 AS node, COALESCE(f.batch, 0)::int4 AS batch, COALESCE(f.flags, 0)::int4 AS flags, count(*) AS jobs
+      FROM (SELECT i.node, i.batch, i.flags FROM finished_jobs i
+             WHERE r.is_small AND i.workflow_id = r.id AND i.outcome + 0 = 2 AND i.workflow_id BETWEEN $4::uuid AND $5::uuid
+            UNION ALL
+            (SELECT i.node, i.batch, i.flags FROM finished_jobs i
+              WHERE NOT r.is_small AND i.workflow_id = r.id AND i.outcome = 2 AND i.outcome <> 1
+                AND i.workflow_id BETWEEN $4::uuid AND $5::uuid
+              ORDER BY i.finished_at DESC LIMIT r.max_jobs)) f
+     GROUP BY 2, 3, CASE WHEN f.flags & 4096 <> 0
+                           OR EXISTS (SELECT FROM edges e WHERE e.workflow_id = r.id AND e.on_set & 1 = 0 AND e.workflow_id BETWEEN $4::uuid AND $5::uuid)
+                          AND EXISTS (SELECT FROM edges e WHERE e.workflow_id = r.id AND e.child = f.node AND e.workflow_id BETWEEN $4::uuid AND $5::uuid OFFSET 0) THEN f.node END
+     LIMIT $6::int4) g
+`
+
+type FailedJobGroupsOfRunsParams struct {
+	Ids       []uid.Workflow
+	AreSmall  []bool
+	MaxJobs   []int32
+	First     uid.Workflow
+	Last      uid.Workflow
+	MaxGroups int32
+}
+
+type FailedJobGroupsOfRunsRow struct {
+	ID    uid.Workflow
+	Node  int32
+	Batch int32
+	Flags int32
+	Jobs  int64
+}
+
+// As FailedJobGroups, for the latest failures of several runs, and including resolved ones. A small run is read whole. For the
+// others, the index of failures is quicker.
+func (q *Queries) FailedJobGroupsOfRuns(ctx context.Context, arg FailedJobGroupsOfRunsParams) ([]FailedJobGroupsOfRunsRow, error) {
+	rows, err := q.db.Query(ctx, failedJobGroupsOfRuns,
+		arg.Ids,
+		arg.AreSmall,
+		arg.MaxJobs,
+		arg.First,
+		arg.Last,
+		arg.MaxGroups,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []FailedJobGroupsOfRunsRow
+	for rows.Next() {
+		var i FailedJobGroupsOfRunsRow
+		if err := rows.Scan(
+			&i.ID,
 			&i.Node,
 			&i.Batch,
 			&i.Flags,

@@ -312,7 +312,7 @@ type NodesOfSpansRow struct {
 	IsBatch bool
 }
 
-// As NodesOfGraph, for some ranges of numbers, in their order.
+// The nodes in some ranges of numbers, in their order, as the cards of a graph need them. A batch has route 0.
 func (q *Queries) NodesOfSpans(ctx context.Context, arg NodesOfSpansParams) ([]NodesOfSpansRow, error) {
 	rows, err := q.db.Query(ctx, nodesOfSpans, arg.Los, arg.His, arg.WorkflowID)
 	if err != nil {

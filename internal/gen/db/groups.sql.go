@@ -12,41 +12,6 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
-const edgesOfGraph = `-- name: EdgesOfGraph :many
-SELECT parent, child, on_set FROM edges WHERE workflow_id = $1 LIMIT $2
-`
-
-type EdgesOfGraphParams struct {
-	WorkflowID uid.Workflow
-	MaxRows    int32
-}
-
-type EdgesOfGraphRow struct {
-	Parent int32
-	Child  int32
-	OnSet  int16
-}
-
-func (q *Queries) EdgesOfGraph(ctx context.Context, arg EdgesOfGraphParams) ([]EdgesOfGraphRow, error) {
-	rows, err := q.db.Query(ctx, edgesOfGraph, arg.WorkflowID, arg.MaxRows)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	var items []EdgesOfGraphRow
-	for rows.Next() {
-		var i EdgesOfGraphRow
-		if err := rows.Scan(&i.Parent, &i.Child, &i.OnSet); err != nil {
-			return nil, err
-		}
-		items = append(items, i)
-	}
-	if err := rows.Err(); err != nil {
-		return nil, err
-	}
-	return items, nil
-}
-
 const getGroupRanges = `-- name: GetGroupRanges :many
 SELECT workflow_id, los, grps, groups, merged FROM group_ranges WHERE workflow_id = $1
 `
@@ -78,25 +43,26 @@ func (q *Queries) GetGroupRanges(ctx context.Context, workflowID uid.Workflow) (
 }
 
 const groupBatchCounts = `-- name: GroupBatchCounts :many
-SELECT width_bucket(b.node, $1::int4[]) AS range, b.state, b.outcome, count(*) AS batches
-  FROM batches b WHERE b.workflow_id = $2 GROUP BY 1, 2, 3
+SELECT coalesce(($1::int4[])[width_bucket(b.node, $2::int4[])], -1)::int4 AS card, b.state, b.outcome, count(*) AS batches
+  FROM batches b WHERE b.workflow_id = $3 GROUP BY 1, 2, 3
 `
 
 type GroupBatchCountsParams struct {
+	Cards      []int32
 	Los        []int32
 	WorkflowID uid.Workflow
 }
 
 type GroupBatchCountsRow struct {
-	Range   int32
+	Card    int32
 	State   int16
 	Outcome int16
 	Batches int64
 }
 
-// Batches of a workflow by range of numbers, state and outcome.
+// Batches of a workflow by card as in GroupCounts, state and outcome.
 func (q *Queries) GroupBatchCounts(ctx context.Context, arg GroupBatchCountsParams) ([]GroupBatchCountsRow, error) {
-	rows, err := q.db.Query(ctx, groupBatchCounts, arg.Los, arg.WorkflowID)
+	rows, err := q.db.Query(ctx, groupBatchCounts, arg.Cards, arg.Los, arg.WorkflowID)
 	if err != nil {
 		return nil, err
 	}
@@ -105,7 +71,7 @@ func (q *Queries) GroupBatchCounts(ctx context.Context, arg GroupBatchCountsPara
 	for rows.Next() {
 		var i GroupBatchCountsRow
 		if err := rows.Scan(
-			&i.Range,
+			&i.Card,
 			&i.State,
 			&i.Outcome,
 			&i.Batches,
@@ -121,18 +87,19 @@ func (q *Queries) GroupBatchCounts(ctx context.Context, arg GroupBatchCountsPara
 }
 
 const groupCounts = `-- name: GroupCounts :many
-SELECT width_bucket(j.node, $1::int4[]) AS range,
-       (CASE WHEN j.state = 0 THEN 1 WHEN j.node = ANY($2::int4[]) THEN 4 WHEN j.run_at <= $3::timestamptz THEN 3 WHEN j.attempt = 0 THEN 2 ELSE 5 END)::int4 AS state,
+SELECT coalesce(($1::int4[])[width_bucket(j.node, $2::int4[])], -1)::int4 AS card,
+       (CASE WHEN j.state = 0 THEN 1 WHEN j.node = ANY($3::int4[]) THEN 4 WHEN j.run_at <= $4::timestamptz THEN 3 WHEN j.attempt = 0 THEN 2 ELSE 5 END)::int4 AS state,
        (coalesce(j.flags, 0) & 65536 <> 0)::bool AS is_producer, 0::int4 AS repairs_before,
        count(*) AS jobs, NULL::timestamptz AS first_start, NULL::timestamptz AS last_end
-  FROM jobs j WHERE j.workflow_id = $4 AND j.node <= $5::int4 GROUP BY 1, 2, 3
+  FROM jobs j WHERE j.workflow_id = $5 AND j.node <= $6::int4 GROUP BY 1, 2, 3
 UNION ALL
-SELECT width_bucket(f.node, $1::int4[]), (10 + f.outcome)::int4, coalesce(f.flags, 0) & 65536 <> 0,
-       coalesce(width_bucket(f.started_at, $6::timestamptz[]), 0), count(*), min(f.started_at), max(f.finished_at) FILTER (WHERE f.started_at IS NOT NULL)
-  FROM finished_jobs f WHERE f.workflow_id = $4 AND f.node <= $5::int4 GROUP BY 1, 2, 3, 4
+SELECT coalesce(($1::int4[])[width_bucket(f.node, $2::int4[])], -1)::int4, (10 + f.outcome)::int4, coalesce(f.flags, 0) & 65536 <> 0,
+       coalesce(width_bucket(f.started_at, $7::timestamptz[]), 0), count(*), min(f.started_at), max(f.finished_at) FILTER (WHERE f.started_at IS NOT NULL)
+  FROM finished_jobs f WHERE f.workflow_id = $5 AND f.node <= $6::int4 GROUP BY 1, 2, 3, 4
 `
 
 type GroupCountsParams struct {
+	Cards       []int32
 	Los         []int32
 	Leased      []int32
 	Now         pgtype.Timestamptz
@@ -142,7 +109,7 @@ type GroupCountsParams struct {
 }
 
 type GroupCountsRow struct {
-	Range         int32
+	Card          int32
 	State         int32
 	IsProducer    bool
 	RepairsBefore int32
@@ -151,12 +118,13 @@ type GroupCountsRow struct {
 	LastEnd       pgtype.Timestamptz
 }
 
-// Jobs of a workflow up to a number, by range of numbers (1: from los[1] on) and by state: 1 to
+// Jobs of a workflow up to a number, by card (cards[i] from los[i] on, or -1 for none) and by state: 1 to
 // 5 as in heddle.v1.State for open ones, of which those in @leased run;
 // 10 + outcome for ended ones. The times are those of the ended jobs that have run. Those are also
 // grouped by how many of the sorted repair_times precede their start.
 func (q *Queries) GroupCounts(ctx context.Context, arg GroupCountsParams) ([]GroupCountsRow, error) {
 	rows, err := q.db.Query(ctx, groupCounts,
+		arg.Cards,
 		arg.Los,
 		arg.Leased,
 		arg.Now,
@@ -172,7 +140,7 @@ func (q *Queries) GroupCounts(ctx context.Context, arg GroupCountsParams) ([]Gro
 	for rows.Next() {
 		var i GroupCountsRow
 		if err := rows.Scan(
-			&i.Range,
+			&i.Card,
 			&i.State,
 			&i.IsProducer,
 			&i.RepairsBefore,
@@ -357,58 +325,6 @@ func (q *Queries) ListGroups(ctx context.Context, workflowID uid.Workflow) ([]Gr
 			&i.IsBatch,
 			&i.Label,
 			&i.Kind,
-		); err != nil {
-			return nil, err
-		}
-		items = append(items, i)
-	}
-	if err := rows.Err(); err != nil {
-		return nil, err
-	}
-	return items, nil
-}
-
-const nodesOfGraph = `-- name: NodesOfGraph :many
-SELECT j.node, COALESCE(j.batch, 0)::int4 AS batch, j.route, COALESCE(j.name, '')::text AS name, false AS is_batch
-  FROM jobs j WHERE j.workflow_id = $2
-UNION ALL
-SELECT f.node, COALESCE(f.batch, 0)::int4, f.route, COALESCE(f.name, '')::text, false
-  FROM finished_jobs f WHERE f.workflow_id = $2
-UNION ALL
-SELECT b.node, b.parent, 0::int4, COALESCE(b.name, '')::text, true
-  FROM batches b WHERE b.workflow_id = $2
- LIMIT $1
-`
-
-type NodesOfGraphParams struct {
-	MaxRows    int32
-	WorkflowID uid.Workflow
-}
-
-type NodesOfGraphRow struct {
-	Node    int32
-	Batch   int32
-	Route   int32
-	Name    string
-	IsBatch bool
-}
-
-// The structure of a graph, as its cards need it. A batch has route 0.
-func (q *Queries) NodesOfGraph(ctx context.Context, arg NodesOfGraphParams) ([]NodesOfGraphRow, error) {
-	rows, err := q.db.Query(ctx, nodesOfGraph, arg.MaxRows, arg.WorkflowID)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	var items []NodesOfGraphRow
-	for rows.Next() {
-		var i NodesOfGraphRow
-		if err := rows.Scan(
-			&i.Node,
-			&i.Batch,
-			&i.Route,
-			&i.Name,
-			&i.IsBatch,
 		); err != nil {
 			return nil, err
 		}

@@ -334,6 +334,7 @@ WITH RECURSIVE up AS (
 SELECT up.node::int4 AS node, up.is_batch::bool AS is_batch, up.outcome::int2 AS outcome, up.flags::int4 AS flags,
        (up.order_flags & 2 <> 0)::bool AS is_obsolete, (up.order_flags & 4 <> 0)::bool AS is_retry_owed,
        (up.order_flags & 64 <> 0)::bool AS is_behind_repair, (up.order_flags & 128 <> 0)::bool AS awaits_compensation,
+       (up.order_flags & 32 <> 0)::bool AS is_on_trial,
        coalesce((SELECT w.blocker FROM waiters w WHERE w.workflow_id = $1 AND w.node = up.node), 0)::int4 AS blocker
   FROM up WHERE up.depth > 0 ORDER BY up.depth
 `
@@ -352,6 +353,7 @@ type OrderAncestryRow struct {
 	IsRetryOwed        bool
 	IsBehindRepair     bool
 	AwaitsCompensation bool
+	IsOnTrial          bool
 	Blocker            int32
 }
 
@@ -375,6 +377,7 @@ func (q *Queries) OrderAncestry(ctx context.Context, arg OrderAncestryParams) ([
 			&i.IsRetryOwed,
 			&i.IsBehindRepair,
 			&i.AwaitsCompensation,
+			&i.IsOnTrial,
 			&i.Blocker,
 		); err != nil {
 			return nil, err

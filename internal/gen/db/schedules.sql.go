@@ -695,7 +695,7 @@ func (q *Queries) ListFires(ctx context.Context, arg ListFiresParams) ([]Schedul
 
 const listSchedules = `-- name: ListSchedules :many
 SELECT id, created_at, changed_at, paused_at, name, owner, paused_by, pause_note, spec, runs FROM schedules
- WHERE name > $1 AND ($2::text = '' OR owner = $2) AND ($3::text = '' OR strpos(lower(name), lower($3)) > 0)
+ WHERE name > $1 AND ($2::text = '' OR owner = $2) AND ($3::text = '' OR strpos(lower(name COLLATE "C"), lower(($3::text) COLLATE "C")) > 0)
  ORDER BY name LIMIT $4
 `
 

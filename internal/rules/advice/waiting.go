@@ -21,6 +21,8 @@ const (
 	BlockerMember
 	// BlockerSelf is the waiter itself: an obsolete batch that is still resuming its stopped members.
 	BlockerSelf
+	// BlockerOnTrial has finished in the trial of a bulk retry, which has not ended yet.
+	BlockerOnTrial
 )
 
 // Wait describes a node that is waiting for its blocker. The names are ready for use in a sentence.
@@ -41,13 +43,15 @@ func (w Wait) Reason() (code, text string) {
 	switch w.Relation {
 	case BlockerUpstream:
 	case BlockerHeld:
-		format = "%[1]s is waiting until %[2]s, which failed and waits for a decision, is retried, cancelled or given up"
+		format = "%[1]s is waiting until %[2]s, which failed and waits for a decision, is retried, cancelled or resolved (given up)"
 	case BlockerRetried:
 		format = "%[1]s is waiting for %[2]s to finish its retry, and will be skipped if that retry succeeds"
 	case BlockerCompensation:
 		code, format = "compensation", "%[1]s is waiting for %[2]s, because its failure branch finishes first"
 	case BlockerMember:
 		code, format = "compensation", "%[1]s will be skipped once %[2]s has finished"
+	case BlockerOnTrial:
+		code, format = "trial", `%[1]s is waiting for the trial of a bulk retry, which includes %[2]s; "heddle operation list" shows its progress`
 	case BlockerSelf:
 		return "compensation", w.Waiter + " is about to be skipped after a repair"
 	}

@@ -1841,7 +1841,8 @@ type Execution struct {
 	// The periods that make up `idle`, oldest first. Set only for a run.
 	IdlePeriods []*Period `protobuf:"bytes,5,rep,name=idle_periods,json=idlePeriods,proto3" json:"idle_periods,omitempty"`
 	// The number of failed jobs that were resolved (see JobFilter.resolved), and of other failed jobs that are tolerated
-	// (see FailureGroup.tolerated). Set only for a card.
+	// (see FailureGroup.tolerated). For a run, `resolved` is not set, and `tolerated` includes resolved jobs. It can be
+	// inexact if a run has over 10,000 failures, or a list of runs has over 200,000.
 	Resolved  int64 `protobuf:"varint,6,opt,name=resolved,proto3" json:"resolved,omitempty"`
 	Tolerated int64 `protobuf:"varint,7,opt,name=tolerated,proto3" json:"tolerated,omitempty"`
 	// The number of nodes on or inside the card that are in Workflow.out_of_date. Set only for a card.
@@ -2095,7 +2096,9 @@ type Job struct {
 	StartedByUnique string `protobuf:"bytes,81,opt,name=started_by_unique,json=startedByUnique,proto3" json:"started_by_unique,omitempty"`
 	// The names of the enclosing batches and flows, outermost first and separated by "/", such as "import/part-7.csv".
 	// It is only for display, because it omits those without a name. Engines up to 0.8.0 do not set it.
-	BatchPath     string `protobuf:"bytes,82,opt,name=batch_path,json=batchPath,proto3" json:"batch_path,omitempty"`
+	BatchPath string `protobuf:"bytes,82,opt,name=batch_path,json=batchPath,proto3" json:"batch_path,omitempty"`
+	// True if the job's failure is tolerated; see FailureGroup.tolerated. Set only by JobService.Get and JobService.List.
+	Tolerated     bool `protobuf:"varint,83,opt,name=tolerated,proto3" json:"tolerated,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2527,6 +2530,13 @@ func (x *Job) GetBatchPath() string {
 		return x.BatchPath
 	}
 	return ""
+}
+
+func (x *Job) GetTolerated() bool {
+	if x != nil {
+		return x.Tolerated
+	}
+	return false
 }
 
 // Standing describes the current position of an unfinished flow: the call that it has reached, and what it is waiting
@@ -3389,7 +3399,7 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\vout_of_date\x18\b \x01(\x03R\toutOfDate\"d\n" +
 	"\x06Period\x12.\n" +
 	"\x04from\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x04from\x12*\n" +
-	"\x02to\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02to\"\xe3\x0e\n" +
+	"\x02to\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x02to\"\x81\x0f\n" +
 	"\x03Job\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x1f\n" +
 	"\vworkflow_id\x18\x02 \x01(\tR\n" +
@@ -3460,7 +3470,8 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"started_by\x18P \x01(\tR\tstartedBy\x12*\n" +
 	"\x11started_by_unique\x18Q \x01(\tR\x0fstartedByUnique\x12\x1d\n" +
 	"\n" +
-	"batch_path\x18R \x01(\tR\tbatchPath\"\xe8\x01\n" +
+	"batch_path\x18R \x01(\tR\tbatchPath\x12\x1c\n" +
+	"\ttolerated\x18S \x01(\bR\ttolerated\"\xe8\x01\n" +
 	"\bStanding\x12\x12\n" +
 	"\x04call\x18\x01 \x01(\tR\x04call\x12\x18\n" +
 	"\aundoing\x18\x02 \x01(\bR\aundoing\x12\x1a\n" +

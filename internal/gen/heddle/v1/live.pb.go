@@ -840,7 +840,7 @@ type Overview struct {
 	// The backlog over time: counts of unfinished jobs by state, sampled once a minute, oldest first.
 	Open []*OpenSample `protobuf:"bytes,6,rep,name=open,proto3" json:"open,omitempty"`
 	// The problems, at most 100. Ongoing problems come first, most recently started first, followed by failures that
-	// have stopped. Groups of tolerated failures come last. They are not problems, and are never ongoing.
+	// have stopped. Groups of tolerated failures come last. They are never ongoing.
 	Problems []*Problem `protobuf:"bytes,7,rep,name=problems,proto3" json:"problems,omitempty"`
 	// The number of additional problems that were omitted, not counting groups of tolerated failures.
 	MoreProblems int32 `protobuf:"varint,8,opt,name=more_problems,json=moreProblems,proto3" json:"more_problems,omitempty"`
@@ -997,8 +997,8 @@ func (x *Overview) GetUncheckedRepairedRuns() *Count {
 // FailedRuns describes the failed workflows that share a name.
 type FailedRuns struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The run with the latest failure. Only its ID, name, state, unique key, schedule, times and error are set. Its state
-	// is running if a failure holds it; see NodeSpec.hold.
+	// The run with the latest failure. Only its ID, name, state, unique key, schedule, times, error and `on_hold` are set.
+	// Its state is running if it is on hold.
 	Latest *Workflow `protobuf:"bytes,1,opt,name=latest,proto3" json:"latest,omitempty"`
 	// The number of runs, including `latest`.
 	Runs int32 `protobuf:"varint,2,opt,name=runs,proto3" json:"runs,omitempty"`

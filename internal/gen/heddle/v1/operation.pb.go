@@ -1831,7 +1831,9 @@ type PlanSummary struct {
 	// The number in `runs`. For a single command, it includes the skipped jobs that would run for the first time.
 	Jobs int64 `protobuf:"varint,4,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	// True if more jobs may run, for example because a producer adds them, or because more may fail before the retry.
-	AtLeast       bool `protobuf:"varint,5,opt,name=at_least,json=atLeast,proto3" json:"at_least,omitempty"`
+	AtLeast bool `protobuf:"varint,5,opt,name=at_least,json=atLeast,proto3" json:"at_least,omitempty"`
+	// True if fewer jobs may run, because the command leaves other failures in the run that are not tolerated.
+	UpTo          bool `protobuf:"varint,6,opt,name=up_to,json=upTo,proto3" json:"up_to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1897,6 +1899,13 @@ func (x *PlanSummary) GetJobs() int64 {
 func (x *PlanSummary) GetAtLeast() bool {
 	if x != nil {
 		return x.AtLeast
+	}
+	return false
+}
+
+func (x *PlanSummary) GetUpTo() bool {
+	if x != nil {
+		return x.UpTo
 	}
 	return false
 }
@@ -2133,13 +2142,14 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\aresults\x18\v \x03(\v2\x16.heddle.v1.RetryResultR\aresults\x12,\n" +
 	"\x05cards\x18\f \x03(\v2\x16.heddle.v1.PlannedCardR\x05cards\x12!\n" +
 	"\frepeats_note\x18\r \x01(\tR\vrepeatsNote\x120\n" +
-	"\asummary\x18\x0e \x01(\v2\x16.heddle.v1.PlanSummaryR\asummary\"|\n" +
+	"\asummary\x18\x0e \x01(\v2\x16.heddle.v1.PlanSummaryR\asummary\"\x91\x01\n" +
 	"\vPlanSummary\x12\x12\n" +
 	"\x04runs\x18\x01 \x01(\tR\x04runs\x12\x14\n" +
 	"\x05omits\x18\x02 \x01(\tR\x05omits\x12\x14\n" +
 	"\x05risks\x18\x03 \x03(\tR\x05risks\x12\x12\n" +
 	"\x04jobs\x18\x04 \x01(\x03R\x04jobs\x12\x19\n" +
-	"\bat_least\x18\x05 \x01(\bR\aatLeast\"\x7f\n" +
+	"\bat_least\x18\x05 \x01(\bR\aatLeast\x12\x13\n" +
+	"\x05up_to\x18\x06 \x01(\bR\x04upTo\"\x7f\n" +
 	"\vPlannedCard\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\x05R\x05group\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12\x18\n" +

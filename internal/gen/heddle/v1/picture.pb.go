@@ -395,7 +395,8 @@ type GraphResponse struct {
 	Cards []*Card                `protobuf:"bytes,1,rep,name=cards,proto3" json:"cards,omitempty"`
 	Edges []*CardEdge            `protobuf:"bytes,2,rep,name=edges,proto3" json:"edges,omitempty"`
 	// How groups were merged to fit within max_cards: "" (not merged), "rank and kind" or "rank". It is "shape" if only
-	// merge_batches has merged any.
+	// merge_batches has merged any. With merge_batches, it is "batch" if the workflow is too large to show its stages, so
+	// that only its outer batches have cards of their own.
 	Merged string `protobuf:"bytes,3,opt,name=merged,proto3" json:"merged,omitempty"`
 	// The number of groups before merging.
 	Groups int32 `protobuf:"varint,4,opt,name=groups,proto3" json:"groups,omitempty"`

@@ -1837,6 +1837,8 @@ type Reason struct {
 	// - "condition": the job was skipped because a parent's outcome does not meet its start condition.
 	// - "obsolete": the job was skipped after a repair, and runs if a retry names it; see Job.obsolete.
 	// - "stopping": the batch was cancelled, or the job is stopping and will then be retried.
+	// - "trial": the work is waiting until a bulk retry has tried its first jobs.
+	// - "updating": no job of the run starts while the engine applies a large change in chunks.
 	Code string `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	// A human-readable explanation.
 	Text string `protobuf:"bytes,2,opt,name=text,proto3" json:"text,omitempty"`

@@ -380,7 +380,9 @@ type Fire struct {
 	// True if the run has out-of-date results; see Workflow.out_of_date. Set only by Runs.
 	OutOfDate bool `protobuf:"varint,11,opt,name=out_of_date,json=outOfDate,proto3" json:"out_of_date,omitempty"`
 	// As in Workflow. Set only by Runs, for the first 50 failed runs of a page.
-	Error         string `protobuf:"bytes,12,opt,name=error,proto3" json:"error,omitempty"`
+	Error string `protobuf:"bytes,12,opt,name=error,proto3" json:"error,omitempty"`
+	// As in Workflow.
+	OnHold        bool `protobuf:"varint,13,opt,name=on_hold,json=onHold,proto3" json:"on_hold,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -497,6 +499,13 @@ func (x *Fire) GetError() string {
 		return x.Error
 	}
 	return ""
+}
+
+func (x *Fire) GetOnHold() bool {
+	if x != nil {
+		return x.OnHold
+	}
+	return false
 }
 
 // NextTime is an upcoming occurrence.
@@ -2276,7 +2285,7 @@ const file_heddle_v1_schedule_proto_rawDesc = "" +
 	"\x03end\x18\n" +
 	" \x01(\v2\x1a.google.protobuf.TimestampR\x03end\x12)\n" +
 	"\x04work\x18\v \x01(\v2\x15.heddle.v1.SubmissionR\x04work\x12\"\n" +
-	"\rrun_on_create\x18\f \x01(\bR\vrunOnCreate\"\xaf\x03\n" +
+	"\rrun_on_create\x18\f \x01(\bR\vrunOnCreate\"\xc8\x03\n" +
 	"\x04Fire\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12#\n" +
 	"\x04fate\x18\x02 \x01(\x0e2\x0f.heddle.v1.FateR\x04fate\x12\x1f\n" +
@@ -2294,7 +2303,8 @@ const file_heddle_v1_schedule_proto_rawDesc = "" +
 	"\x05state\x18\n" +
 	" \x01(\x0e2\x10.heddle.v1.StateR\x05state\x12\x1e\n" +
 	"\vout_of_date\x18\v \x01(\bR\toutOfDate\x12\x14\n" +
-	"\x05error\x18\f \x01(\tR\x05error\"L\n" +
+	"\x05error\x18\f \x01(\tR\x05error\x12\x17\n" +
+	"\aon_hold\x18\r \x01(\bR\x06onHold\"L\n" +
 	"\bNextTime\x12*\n" +
 	"\x02at\x18\x01 \x01(\v2\x1a.google.protobuf.TimestampR\x02at\x12\x14\n" +
 	"\x05moved\x18\x02 \x01(\bR\x05moved\"\xd1\x05\n" +

@@ -1137,7 +1137,9 @@ type Workflow struct {
 	MoreIncomplete bool `protobuf:"varint,45,opt,name=more_incomplete,json=moreIncomplete,proto3" json:"more_incomplete,omitempty"`
 	// True if the run was cancelled, but has not finished yet, because its running jobs, undo functions or cleanup jobs
 	// have not. For a standalone flow, see `standing` instead.
-	Stopping      bool `protobuf:"varint,46,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	Stopping bool `protobuf:"varint,46,opt,name=stopping,proto3" json:"stopping,omitempty"`
+	// True if the run is unfinished, and waits for the repair of a failure; see NodeSpec.hold.
+	OnHold        bool `protobuf:"varint,47,opt,name=on_hold,json=onHold,proto3" json:"on_hold,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1455,6 +1457,13 @@ func (x *Workflow) GetMoreIncomplete() bool {
 func (x *Workflow) GetStopping() bool {
 	if x != nil {
 		return x.Stopping
+	}
+	return false
+}
+
+func (x *Workflow) GetOnHold() bool {
+	if x != nil {
+		return x.OnHold
 	}
 	return false
 }
@@ -6157,7 +6166,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
 	"first_node\x18\x01 \x01(\x05R\tfirstNode\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\x05R\x05nodes\x12\x18\n" +
-	"\acreated\x18\x03 \x01(\bR\acreated\"\xcc\v\n" +
+	"\acreated\x18\x03 \x01(\bR\acreated\"\xe5\v\n" +
 	"\bWorkflow\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12&\n" +
@@ -6209,7 +6218,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\vlast_repair\x18, \x01(\v2\x10.heddle.v1.EventR\n" +
 	"lastRepair\x12'\n" +
 	"\x0fmore_incomplete\x18- \x01(\bR\x0emoreIncomplete\x12\x1a\n" +
-	"\bstopping\x18. \x01(\bR\bstopping\"h\n" +
+	"\bstopping\x18. \x01(\bR\bstopping\x12\x17\n" +
+	"\aon_hold\x18/ \x01(\bR\x06onHold\"h\n" +
 	"\rOutOfDateCall\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +

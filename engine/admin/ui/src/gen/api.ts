@@ -410,7 +410,8 @@ export interface Execution {
   idlePeriods?: Period[];
   /**
    * The number of failed jobs that were resolved (see JobFilter.resolved), and of other failed jobs that are tolerated
-   * (see FailureGroup.tolerated). Set only for a card.
+   * (see FailureGroup.tolerated). For a run, `resolved` is not set, and `tolerated` includes resolved jobs. It can be
+   * inexact if a run has over 10,000 failures, or a list of runs has over 200,000.
    */
   resolved?: Int64;
   tolerated?: Int64;
@@ -556,6 +557,8 @@ export interface Job {
    * It is only for display, because it omits those without a name. Engines up to 0.8.0 do not set it.
    */
   batchPath?: string;
+  /** True if the job's failure is tolerated; see FailureGroup.tolerated. Set only by JobService.Get and JobService.List. */
+  tolerated?: boolean;
 }
 
 /**
@@ -1155,6 +1158,8 @@ export interface Reason {
    * - "condition": the job was skipped because a parent's outcome does not meet its start condition.
    * - "obsolete": the job was skipped after a repair, and runs if a retry names it; see Job.obsolete.
    * - "stopping": the batch was cancelled, or the job is stopping and will then be retried.
+   * - "trial": the work is waiting until a bulk retry has tried its first jobs.
+   * - "updating": no job of the run starts while the engine applies a large change in chunks.
    */
   code?: string;
   /** A human-readable explanation. */
@@ -1284,7 +1289,8 @@ export interface GraphResponse {
   edges?: CardEdge[];
   /**
    * How groups were merged to fit within max_cards: "" (not merged), "rank and kind" or "rank". It is "shape" if only
-   * merge_batches has merged any.
+   * merge_batches has merged any. With merge_batches, it is "batch" if the workflow is too large to show its stages, so
+   * that only its outer batches have cards of their own.
    */
   merged?: string;
   /** The number of groups before merging. */
@@ -1749,6 +1755,8 @@ export interface Workflow {
    * have not. For a standalone flow, see `standing` instead.
    */
   stopping?: boolean;
+  /** True if the run is unfinished, and waits for the repair of a failure; see NodeSpec.hold. */
+  onHold?: boolean;
 }
 
 /** OutOfDateCall is a batch whose flow still uses the result from before a repair. */
@@ -2655,7 +2663,7 @@ export interface Overview {
   open?: OpenSample[];
   /**
    * The problems, at most 100. Ongoing problems come first, most recently started first, followed by failures that
-   * have stopped. Groups of tolerated failures come last. They are not problems, and are never ongoing.
+   * have stopped. Groups of tolerated failures come last. They are never ongoing.
    */
   problems?: Problem[];
   /** The number of additional problems that were omitted, not counting groups of tolerated failures. */
@@ -2693,8 +2701,8 @@ export interface Overview {
 /** FailedRuns describes the failed workflows that share a name. */
 export interface FailedRuns {
   /**
-   * The run with the latest failure. Only its ID, name, state, unique key, schedule, times and error are set. Its state
-   * is running if a failure holds it; see NodeSpec.hold.
+   * The run with the latest failure. Only its ID, name, state, unique key, schedule, times, error and `on_hold` are set.
+   * Its state is running if it is on hold.
    */
   latest?: Workflow;
   /** The number of runs, including `latest`. */
@@ -5001,6 +5009,8 @@ export interface PlanSummary {
   jobs?: Int64;
   /** True if more jobs may run, for example because a producer adds them, or because more may fail before the retry. */
   atLeast?: boolean;
+  /** True if fewer jobs may run, because the command leaves other failures in the run that are not tolerated. */
+  upTo?: boolean;
 }
 
 /** PlannedCard counts the jobs on one graph card that a command would run. A flow counts as one job. */
@@ -5202,6 +5212,8 @@ export interface Fire {
   outOfDate?: boolean;
   /** As in Workflow. Set only by Runs, for the first 50 failed runs of a page. */
   error?: string;
+  /** As in Workflow. */
+  onHold?: boolean;
 }
 
 /** NextTime is an upcoming occurrence. */

@@ -447,7 +447,7 @@ export type Overview = Message<"heddle.v1.Overview"> & {
 
   /**
    * The problems, at most 100. Ongoing problems come first, most recently started first, followed by failures that
-   * have stopped. Groups of tolerated failures come last. They are not problems, and are never ongoing.
+   * have stopped. Groups of tolerated failures come last. They are never ongoing.
    *
    * @generated from field: repeated heddle.v1.Problem problems = 7;
    */
@@ -523,8 +523,8 @@ export const OverviewSchema: GenMessage<Overview> = /*@__PURE__*/
  */
 export type FailedRuns = Message<"heddle.v1.FailedRuns"> & {
   /**
-   * The run with the latest failure. Only its ID, name, state, unique key, schedule, times and error are set. Its state
-   * is running if a failure holds it; see NodeSpec.hold.
+   * The run with the latest failure. Only its ID, name, state, unique key, schedule, times, error and `on_hold` are set.
+   * Its state is running if it is on hold.
    *
    * @generated from field: heddle.v1.Workflow latest = 1;
    */

@@ -248,7 +248,8 @@ export type GraphResponse = Message<"heddle.v1.GraphResponse"> & {
 
   /**
    * How groups were merged to fit within max_cards: "" (not merged), "rank and kind" or "rank". It is "shape" if only
-   * merge_batches has merged any.
+   * merge_batches has merged any. With merge_batches, it is "batch" if the workflow is too large to show its stages, so
+   * that only its outer batches have cards of their own.
    *
    * @generated from field: string merged = 3;
    */

@@ -973,6 +973,8 @@ export type Reason = Message<"heddle.v1.Reason"> & {
    * - "condition": the job was skipped because a parent's outcome does not meet its start condition.
    * - "obsolete": the job was skipped after a repair, and runs if a retry names it; see Job.obsolete.
    * - "stopping": the batch was cancelled, or the job is stopping and will then be retried.
+   * - "trial": the work is waiting until a bulk retry has tried its first jobs.
+   * - "updating": no job of the run starts while the engine applies a large change in chunks.
    *
    * @generated from field: string code = 1;
    */
