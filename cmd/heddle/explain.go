@@ -110,7 +110,7 @@ func explainNode(ctx context.Context, e *dial.Engine, n node) (*heddlev1.JobServ
 			return nil, err
 		}
 		answer.State = res.Msg.GetWorkflow().GetState()
-		answer.Reasons = readCompensationWaits(ctx, e, res.Msg.GetWorkflow())
+		answer.Reasons = readRepairWaits(ctx, e, res.Msg.GetWorkflow())
 	}
 	addr, caller, interceptors := e.Connection()
 	client, err := heddle.NewClient(heddle.ClientConfig{

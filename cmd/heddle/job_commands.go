@@ -275,7 +275,7 @@ If the failure is on hold (the jobs after it are waiting for a repair), the jobs
 succeed are skipped, and the command lists the jobs that still start. If one batch of an open
 workflow is on hold, you can pass just the workflow's ID.
 
-The admin page calls this "Resolve", or "Give up" for a failure that is on hold.`,
+The admin page calls this "Resolve".`,
 		Example: "heddle give-up 01a28975-3a9f/tests --note 'next release'",
 	}, func(ctx context.Context, e *dial.Engine, s snapshot) (proto.Message, string, error) {
 		number, err := p.nodeToGiveUp(s)

@@ -142,7 +142,7 @@ func (p *program) printSchedules(all []*heddlev1.ScheduleView, nextPageToken str
 		if zone := s.GetSchedule().GetZone(); !sameClock(zone, p.now) {
 			fires += ", " + cmp.Or(zone, "UTC")
 		}
-		outcome := cmp.Or(outcomeText(last), fateText(last))
+		outcome := cmp.Or(shownOutcome(last), fateText(last))
 		if s.GetBlocked() != "" {
 			outcome = "blocked"
 		}
@@ -190,4 +190,12 @@ func outcomeText(f *heddlev1.Fire) string {
 		return ""
 	}
 	return stateName(f.GetState())
+}
+
+// shownOutcome is outcomeText for people.
+func shownOutcome(f *heddlev1.Fire) string {
+	if f.GetOnHold() {
+		return onHoldWord
+	}
+	return outcomeText(f)
 }

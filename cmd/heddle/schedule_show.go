@@ -116,7 +116,7 @@ func (p *program) lastFireText(v *heddlev1.ScheduleView) string {
 	if f == nil {
 		return ""
 	}
-	text := cmp.Or(outcomeText(f), fateText(f)) + ", " + p.timeText(f.GetAt())
+	text := cmp.Or(shownOutcome(f), fateText(f)) + ", " + p.timeText(f.GetAt())
 	if why := p.fireDetails(f, p.now); why != "" {
 		text += ": " + why
 	}
@@ -254,7 +254,7 @@ func (p *program) printFires(all []*heddlev1.Fire, nextPageToken, zoneName strin
 	zone, now := p.nowInZone(zoneName)
 	g := output.Grid{Columns: []output.Column{{Title: zone}, {Title: "fate"}, {Title: "outcome"}, {Title: "why", Cut: true}}}
 	for _, f := range all {
-		g.Rows = append(g.Rows, []string{when.Show(f.GetAt().AsTime(), now), fateText(f), outcomeText(f), p.fireDetails(f, now)})
+		g.Rows = append(g.Rows, []string{when.Show(f.GetAt().AsTime(), now), fateText(f), shownOutcome(f), p.fireDetails(f, now)})
 	}
 	return p.out.Grid(g)
 }

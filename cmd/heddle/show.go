@@ -98,7 +98,7 @@ func (p *program) showRun(cmd *cobra.Command, e *dial.Engine, id string, res *he
 		{"name", w.GetName()},
 		{"state", stateWord(w)},
 		{"cause", p.mainCauseText(cmd.Context(), e, w, causes)},
-		{"why", strings.Join(mapped(readCompensationWaits(cmd.Context(), e, w), (*heddlev1.Reason).GetText), "\n")},
+		{"why", strings.Join(mapped(readRepairWaits(cmd.Context(), e, w), (*heddlev1.Reason).GetText), "\n")},
 		{"problems", troubledFlowsText(w)},
 		{"advice", p.adviceForGraph(cmd.Context(), e, w)},
 		{"incomplete", p.incompleteText(w)},

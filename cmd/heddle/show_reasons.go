@@ -45,10 +45,10 @@ func (p *program) shownReasons(n node, reasons []*heddlev1.Reason) (texts []stri
 	return texts
 }
 
-// readCompensationWaits says which retried nodes of a run are waiting for their failure branches. The reasons are only an
-// aid, so it omits them after an error.
-func readCompensationWaits(ctx context.Context, e *dial.Engine, w *heddlev1.Workflow) []*heddlev1.Reason {
-	if w.GetLastRepair() == nil || hasEnded(w.GetState()) || w.GetJobs().GetBlocked() == 0 {
+// readRepairWaits says which retried nodes of a run are waiting for their failure branches, and whether the run is waiting
+// for the trial of a bulk retry. The reasons are only an aid, so it omits them after an error.
+func readRepairWaits(ctx context.Context, e *dial.Engine, w *heddlev1.Workflow) []*heddlev1.Reason {
+	if w.GetLastRepair() == nil || hasEnded(w.GetState()) {
 		return nil
 	}
 	res, err := e.Batches.Get(ctx, connect.NewRequest(&heddlev1.BatchServiceGetRequest{WorkflowId: w.GetId()}))

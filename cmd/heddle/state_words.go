@@ -13,6 +13,9 @@ import (
 // waitingWord is what people see for the states blocked and scheduled. JSON, CSV and --state keep those two.
 const waitingWord = "waiting"
 
+// onHoldWord is what people see for an unfinished run that waits for the repair of a failure.
+const onHoldWord = "on hold"
+
 // shownState returns what people see for a state.
 func shownState(s heddlev1.State) string {
 	if s == heddlev1.State_STATE_BLOCKED || s == heddlev1.State_STATE_SCHEDULED {
@@ -27,6 +30,9 @@ func shownStateOfNonFlow(s jobOrRun) string {
 	case *heddlev1.Workflow:
 		if s.GetStopping() {
 			return "stopping"
+		}
+		if s.GetOnHold() {
+			return onHoldWord
 		}
 		isIdle := s.GetJobs().GetRunning() == 0 && s.GetJobs().GetTotal() > 0
 		if isIdle && !s.GetFlow() && !hasEnded(s.GetState()) {

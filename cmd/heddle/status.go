@@ -157,7 +157,7 @@ func (p *program) showProblems(o *heddlev1.Overview) error {
 		return err
 	}
 	if tolerated.GetN() > 0 {
-		defer p.say(fmt.Sprintf("tolerated failures, which need no repair: %s; see %s", atLeast(tolerated.GetN(), tolerated.GetMore()), p.commandLine("list", "--by", "error")))
+		defer p.say(fmt.Sprintf("tolerated failures: %s; see %s", atLeast(tolerated.GetN(), tolerated.GetMore()), p.commandLine("list", "--by", "error")))
 	}
 	if more := o.GetMoreProblems(); more > 0 {
 		defer p.say(fmt.Sprintf("%s not listed; see %s", howMany(int64(more), "more problem"), p.commandLine("list", "--by", "error")))
@@ -171,7 +171,7 @@ func (p *program) printFailedRuns(o *heddlev1.Overview) error {
 		latest := group.GetLatest()
 		name := cmp.Or(latest.GetName(), "(no name)")
 		if !hasEnded(latest.GetState()) {
-			name += " (held)"
+			name += " (" + onHoldWord + ")"
 		}
 		cause, _, _ := strings.Cut(flow.ShownError(latest.GetError()), "\n")
 		g.Rows = append(g.Rows, []string{name, decimal(group.GetRuns()), p.shortID(latest.GetId()), cause})

@@ -34,7 +34,7 @@ func TestStatusSaysThatTheSearchWasIncomplete(t *testing.T) {
 	err := p.showProblems(&heddlev1.Overview{ProblemsIncomplete: true, Problems: []*heddlev1.Problem{
 		{Subject: "send", Title: "send fails", Count: bounces, Failures: &heddlev1.FailureGroup{Jobs: bounces, Tolerated: 1000}},
 	}})
-	if got := out.String(); err != nil || !strings.Contains(got, "may be missing") || !strings.Contains(got, "need no repair: 1,000+") || strings.Contains(got, "send") {
+	if got := out.String(); err != nil || !strings.Contains(got, "may be missing") || !strings.Contains(got, "tolerated failures: 1,000+") || strings.Contains(got, "send") {
 		t.Errorf("%v:\n%s", err, got)
 	}
 }

@@ -87,7 +87,7 @@ func (s figuresScene) criticalPath(id string) string {
 	return strings.Join(names, " ")
 }
 
-func (s figuresScene) namedPart(name string, number int32) heddle.Job {
+func (s *repairScene) namedPart(name string, number int32) heddle.Job {
 	return s.part.Job(partArgs{number}, heddle.JobOptions{Name: name})
 }
 
@@ -263,7 +263,7 @@ func TestFailedAndHeldRunsAreListedWithTheirCauses(t *testing.T) {
 		})
 	}
 	awaitRuns("2 release with 1: the server is down. 2 etl with 3: the server is down. ")
-	s.wantShown("status", "release (held) 2 "+held, "etl 2 "+failed, "blocks 2 runs")
+	s.wantShown("status", "release (on hold) 2 "+held, "etl 2 "+failed, "blocks 2 runs")
 	s.must("give-up " + failed)
 	awaitRuns("2 release with 1: the server is down. 1 etl with 3: the server is down. ")
 
