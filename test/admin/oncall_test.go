@@ -183,7 +183,10 @@ func TestARunSaysWhatItWaitsFor(t *testing.T) {
 	}
 	wf.Add(render.Job("preview"))
 	p := open(t, s.url, "/workflows/"+s.submit(wf).ID(), wide)
-	p.sees("Needs approval", "Send the summer offer?", "No connected worker serves queue")
+	p.sees("Needs approval", "Send the summer offer?")
+	p.misses("No connected worker serves queue")
+	p.click("1 more reason")
+	p.sees("No connected worker serves queue")
 	p.misses("Held back by")
 	p.accessible()
 	p.picture("run-needs-approval")

@@ -54,6 +54,12 @@ func newETLSite(t *testing.T) *etlSite {
 	return s
 }
 
+// countsJobs waits until the counts of the run's legend add up to n.
+func (p *page) countsJobs(n int) {
+	p.t.Helper()
+	p.until(fmt.Sprintf(`[...document.querySelectorAll(".wf-counts .legend b")].reduce((sum, b) => sum + Number(b.innerText), 0) === %d`, n))
+}
+
 // plans waits until the graph marks exactly these cards, as "label: badge" in alphabetical order.
 func (p *page) plans(marks string) {
 	p.t.Helper()
@@ -96,7 +102,7 @@ func TestTheGraphPreviewsARerunAndThenShowsTheCurrentExecution(t *testing.T) {
 	s := newETLSite(t)
 	s.isFixed.Store(true)
 	p := open(t, s.url, "/workflows/"+s.run.ID(), laptop)
-	p.sees("50 succeeded")
+	p.countsJobs(51)
 	p.clickAt(cardNamed("list-files"))
 	p.view("Jobs")
 	before := p.address()
@@ -116,7 +122,8 @@ func TestTheGraphPreviewsARerunAndThenShowsTheCurrentExecution(t *testing.T) {
 		t.Errorf("%d files were loaded", got)
 	}
 	p.view("Graph")
-	p.sees("50 succeeded", "repaired")
+	p.sees("repaired")
+	p.countsJobs(51)
 	p.until(cardNamed("load-file, 40 jobs: 40 succeeded"))
 	p.looked("etl-repaired")
 	p.view("Timeline")
@@ -154,7 +161,7 @@ func TestAPreviewSaysUpTo(t *testing.T) {
 	t.Parallel()
 	s := newRepairSite(t)
 	wf := heddle.NewWorkflow("import")
-	wf.Add(taskNamed("publish")).After(wf.Add(taskNamed("broken sales")), wf.Add(taskNamed("broken stock")))
+	wf.Add(taskNamed("publish")).After(addTasks(wf, "files", 0, "broken sales", "broken stock"))
 	r := s.submit(wf)
 	s.ended(r, heddle.Failed)
 	p := open(t, s.url, "/workflows/"+r.ID(), laptop)

@@ -189,6 +189,7 @@ export function nodeLabels(nodes: readonly NamedNode[]): string[] {
   const paths = nodes.map((n) => (n.batchPath ? n.batchPath.split("/") : []));
   const firstDifference = paths[0]?.findIndex((name, depth) => paths.some((path) => path[depth] !== name));
   const isAlone = nodes.every((n) => n.node === nodes[0]!.node);
+  if (isAlone && nodes.every((n) => !n.name && n.kind && n.batchPath)) return nodes.map((n) => `${kindLabel(n.kind)} in ${n.batchPath}`);
   const shared = isAlone ? 0 : firstDifference === -1 ? paths[0]!.length : firstDifference ?? 0;
   const labels = nodes.map((n, i) => [...paths[i]!.slice(shared), n.name || kindLabel(n.kind) || "node"].join("/"));
   const lastNodeOf = new Map(labels.map((label, i) => [label, nodes[i]!.node]));
@@ -198,7 +199,7 @@ export function nodeLabels(nodes: readonly NamedNode[]): string[] {
 
 /** What people call a node on its own, such as "import/part-7.csv/transform". A job without a name has no such path, and is "transform in import/part-7.csv". */
 export function nodeLabel(n: NamedNode): string {
-  return !n.name && n.kind && n.batchPath ? `${kindLabel(n.kind)} in ${n.batchPath}` : nodeLabels([n])[0]!;
+  return nodeLabels([n])[0]!;
 }
 
 /** A text of the engine as the beginning of a sentence. */

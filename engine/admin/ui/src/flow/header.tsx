@@ -5,6 +5,7 @@ import { ActionBar } from "../components/actions.tsx";
 import { Ago, ExecutionTime } from "../components/time.tsx";
 import { token } from "../filter.ts";
 import { FlowState } from "../flowrow.tsx";
+import { harmlessClass } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
 import { href } from "../router.ts";
 import { call } from "../rpc.ts";
@@ -30,7 +31,7 @@ export function Header({ subject, of, actions }: { subject: Subject; of: FlowPag
         )}
         <div class="row flow-title">
           <h1 class="clip" title={title}>{title}</h1>
-          <FlowState of={job} paused={of.workflow.paused ?? false} />
+          <span class={harmlessClass(job)}><FlowState of={job} paused={of.workflow.paused ?? false} /></span>
           {run?.forced ? <span class="tag warn" title="The forced cancellation skipped the undo functions">forced</span> : null}
           {job.handled ? <span class="tag" title="The parent flow handled this outcome and continued">handled</span> : null}
         </div>

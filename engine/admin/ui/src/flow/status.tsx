@@ -86,7 +86,7 @@ function Ended({ subject, flow, remedies }: StatusProps): JSX.Element | null {
   const last = flow.calls?.findLast((c) => !c.undo && c.type !== "CALL_TYPE_UNDO");
   const failedCall = last?.state === "STATE_FAILED" ? last : undefined;
   return (
-    <Notice kind={job.markOpen || (failed && !job.handled) ? "error" : "info"}>
+    <Notice kind={job.markOpen || (failed && !job.handled && !job.tolerated) ? "error" : "info"}>
       <div class="stack tight">
         {failed ? (
           <p>

@@ -59,7 +59,7 @@ const RECENT_RUNS = 5;
 
 /** The newest runs, followed by a few older ones that are still open. Open runs have live counts. */
 function RecentRuns({ open, openCount }: { open: Workflow[]; openCount: Count | undefined }): JSX.Element {
-  const read = useLoad("recent runs", (signal) => call("WorkflowService/List", { pageSize: RECENT_RUNS, wholeFlows: true, withCauses: true }, signal), 2500);
+  const read = useLoad("recent runs", (signal) => call("WorkflowService/List", { pageSize: RECENT_RUNS, wholeFlows: true, withCauses: true }, signal), 5000);
   const live = open.filter((w) => !w.flow || !isLockKind(`flow:${w.name}`));
   const newest = (read.data?.workflows ?? []).map((w) => (w.finishedAt ? w : { ...w, ...live.find(({ id }) => id === w.id) }));
   const older = live.filter((w) => !newest.some(({ id }) => id === w.id)).slice(0, RECENT_RUNS);

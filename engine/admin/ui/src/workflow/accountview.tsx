@@ -16,7 +16,7 @@ import type { StateName } from "../state.ts";
 import { JobCache, readAccount, statuses, type Account, type Letter, type Line, type Status } from "./account.ts";
 import { leaveOut } from "./leaveout.tsx";
 import { audienceOfCells, searchRows } from "./leaving.ts";
-import type { Model } from "./model.ts";
+import { hasOnlyHarmlessFailures, type Model } from "./model.ts";
 import { identity, leaveOutKey } from "./people.ts";
 
 /** Up to so many nodes, the account of an open run is read again by itself. */
@@ -42,7 +42,7 @@ export function AccountView({ id, model }: { id: string; model: Model }): JSX.El
   }, isLive ? 2500 : undefined);
   const account = read.data;
   return (
-    <div class="wf-view wf-list wf-account">
+    <div class={`wf-view wf-list wf-account ${hasOnlyHarmlessFailures(model) ? "harmless" : ""}`}>
       {read.error ? <Failure error={read.error} retry={read.reload} /> : null}
       {!account ? (read.error ? null : <p class="loading" role="status">Loading…</p>)
         : account.unreadable === "hidden" ? <Notice>The rows of this run are hidden from you. An operator can see its delivery report.</Notice>

@@ -73,7 +73,8 @@ function CardButton(p: Props): JSX.Element {
 
 function plannedText({ jobs, repeats, isConditional, isUpperBound }: PlannedWork): string {
   if (isConditional) return `may repeat ${short(jobs)}`;
-  const upTo = isUpperBound ? "up to " : "";
+  const hasTwoCounts = repeats > 0 && jobs > repeats; // the badge has no room to say "up to" twice
+  const upTo = !isUpperBound ? "" : hasTwoCounts ? "≤" : "up to ";
   return [repeats > 0 && `repeat ${upTo}${short(repeats)}`, jobs > repeats && `run ${upTo}${short(jobs - repeats)}`].filter(Boolean).join(", ");
 }
 

@@ -89,8 +89,8 @@ export function InspectBatch({ id, node, model }: { id: string; node: number; mo
           {data.nested.length > 50 ? <p class="muted">The first 50 are shown.</p> : null}
         </InspectorSection>
       ) : null}
-      <RelativeList title="Comes after" list={data.before} total={data.beforeTotal ?? 0} />
-      <RelativeList title="Continues with" parent={b.state} list={data.after} total={data.afterTotal ?? 0} />
+      <RelativeList model={model} title="Comes after" list={data.before} total={data.beforeTotal ?? 0} />
+      <RelativeList model={model} title="Continues with" parent={b.state} list={data.after} total={data.afterTotal ?? 0} />
     </>
   );
 }

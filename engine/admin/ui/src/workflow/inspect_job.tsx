@@ -76,8 +76,8 @@ export function InspectJob({ id, node, model }: { id: string; node: number; mode
       </dl>
       <InspectorSection title="What happened"><JobHistory job={shownError ? { ...job, error: "" } : job} /></InspectorSection>
       <ProgressAndLog workflowId={id} node={node} running={state === "running"} job={job} />
-      <RelativeList title="Comes after" list={relatives.data?.before} total={relatives.data?.beforeTotal ?? 0} />
-      <RelativeList title="Continues with" parent={job.state} list={relatives.data?.after} total={relatives.data?.afterTotal ?? 0} />
+      <RelativeList model={model} title="Comes after" list={relatives.data?.before} total={relatives.data?.beforeTotal ?? 0} />
+      <RelativeList model={model} title="Continues with" parent={job.state} list={relatives.data?.after} total={relatives.data?.afterTotal ?? 0} />
       {me.value?.payloadsHidden ? <p class="muted">You are not allowed to see arguments and results.</p> : <Payloads job={job} over={ended(state)} />}
     </>
   );

@@ -9,6 +9,7 @@ import type { BatchName, Reason, Relative, State } from "../gen/api.ts";
 import { reasonsTitle } from "../reasons.ts";
 import { param, setQuery, withQuery } from "../router.ts";
 import { shownItem } from "./choice.ts";
+import { isHarmlessNode, type Model } from "./model.ts";
 import { isInternal } from "./records.ts";
 
 export function InspectorSection({ title, children, count }: { title: string; children: ComponentChildren; count?: string }): JSX.Element {
@@ -26,7 +27,7 @@ export function NodeLink({ node, children }: { node: number; children: Component
 }
 
 /** Lists the nodes that come directly before or after a node. If they come after it, parent is its state. */
-export function RelativeList({ title, list: all = [], total: ofAll, parent }: { title: string; parent?: State | undefined; list: Relative[] | undefined; total: number }): JSX.Element | null {
+export function RelativeList({ title, model, list: all = [], total: ofAll, parent }: { title: string; model: Model; parent?: State | undefined; list: Relative[] | undefined; total: number }): JSX.Element | null {
   const list = all.filter((r) => !isInternal(r));
   const total = ofAll - (all.length - list.length);
   if (list.length === 0) return null;
@@ -36,7 +37,7 @@ export function RelativeList({ title, list: all = [], total: ofAll, parent }: { 
       <ul class="wf-nodes">
         {list.slice(0, 50).map((r, i) => (
           <li key={r.node}>
-            <StateIcon state={r.state} />
+            <StateIcon state={r.state} harmless={isHarmlessNode(model, { node: r.node ?? 0 }, r.kind)} />
             <NodeLink node={r.node ?? 0}>{labels[i]}</NodeLink>
             {conditionText(r.on) ? <span class="tag">{conditionText(r.on)}</span> : null}
             {r.died ? <DeadEdgeTag parent={parent ?? r.state} /> : null}
