@@ -31,16 +31,17 @@ SELECT min(s.node)::int4 AS lo, max(s.node)::int4 AS hi
 
 -- name: NodesOfSpans :many
 -- The nodes in some ranges of numbers, in their order, as the cards of a graph need them. A batch has route 0.
-SELECT n.node, n.batch, n.route, n.name, n.is_batch
+SELECT n.node, n.batch, n.route, n.name, n.is_batch, n.is_producer
   FROM (SELECT unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi) s
  CROSS JOIN LATERAL (
-       SELECT j.node, COALESCE(j.batch, 0)::int4 AS batch, j.route, COALESCE(j.name, '')::text AS name, false AS is_batch
+       SELECT j.node, COALESCE(j.batch, 0)::int4 AS batch, j.route, COALESCE(j.name, '')::text AS name, false AS is_batch,
+              (COALESCE(j.flags, 0) & FlagProducer() <> 0)::bool AS is_producer
          FROM jobs j WHERE j.workflow_id = @workflow_id AND j.node BETWEEN s.lo AND s.hi
        UNION ALL
-       SELECT f.node, COALESCE(f.batch, 0)::int4, f.route, COALESCE(f.name, '')::text, false
+       SELECT f.node, COALESCE(f.batch, 0)::int4, f.route, COALESCE(f.name, '')::text, false, COALESCE(f.flags, 0) & FlagProducer() <> 0
          FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node BETWEEN s.lo AND s.hi
        UNION ALL
-       SELECT b.node, b.parent, 0::int4, COALESCE(b.name, '')::text, true
+       SELECT b.node, b.parent, 0::int4, COALESCE(b.name, '')::text, true, false
          FROM batches b WHERE b.workflow_id = @workflow_id AND b.node BETWEEN s.lo AND s.hi OFFSET 0) n
  ORDER BY n.node;
 

@@ -20,11 +20,12 @@ const (
 
 // layoutGraph is a graph that was read from the database, as package layout needs it.
 type layoutGraph struct {
-	// These four slices are indexed by node.
+	// These five slices are indexed by node.
 	batches     []dag.ID // the batch around the node
 	kindIndexes []int32  // an index into kindNames
 	names       []string
 	isBatch     []bool
+	isProducer  []bool
 
 	kindNames   []string
 	indexOfKind map[string]int32
@@ -45,18 +46,18 @@ var _ layout.Structure = (*layoutGraph)(nil)
 // newLayoutGraph returns a graph that has only its root.
 func newLayoutGraph() *layoutGraph {
 	g := &layoutGraph{indexOfKind: map[string]int32{}}
-	g.addNode(dag.Root, "", "", false)
+	g.addNode(dag.Root, "", &db.NodesOfSpansRow{})
 	return g
 }
 
-func (g *layoutGraph) addNode(batch dag.ID, kind, name string, isBatch bool) {
+func (g *layoutGraph) addNode(batch dag.ID, kind string, row *db.NodesOfSpansRow) {
 	index, isKnown := g.indexOfKind[kind]
 	if !isKnown {
 		index = int32(len(g.kindNames))
 		g.kindNames, g.indexOfKind[kind] = append(g.kindNames, kind), index
 	}
 	g.batches, g.kindIndexes = append(g.batches, batch), append(g.kindIndexes, index)
-	g.names, g.isBatch = append(g.names, name), append(g.isBatch, isBatch)
+	g.names, g.isBatch, g.isProducer = append(g.names, row.Name), append(g.isBatch, row.IsBatch), append(g.isProducer, row.IsProducer)
 }
 
 // readSmallGraph reads the graph of some spans. It returns nil if that is not small.
@@ -71,8 +72,11 @@ func (v *Views) readSmallGraph(ctx context.Context, id uid.Workflow, spans []car
 // a call of a flow. Nodes and edges are only ever added to a graph, so reading them needs no lock.
 func (v *Views) storeLayout(ctx context.Context, id uid.Workflow, n int32) (didStore bool, err error) {
 	g, err := v.readSmallGraph(ctx, id, []cardSpan{{1, n}})
-	if g == nil || err != nil || g.Len() != int(n) {
+	if g == nil || err != nil {
 		return false, err
+	}
+	if wasRenumbered := int(g.numbers[g.Len()]) != g.Len(); wasRenumbered { // stored cards must have the workflow's numbers
+		return false, nil
 	}
 	return true, v.writer.LayOut(ctx, id, g)
 }
@@ -85,8 +89,8 @@ func (v *Views) storeFirstLayout(ctx context.Context, id uid.Workflow, n int32) 
 // drawAdditions adds lines from each job to the first nodes that it has added to the graph.
 // The lines are only drawn; they are not edges of the workflow.
 //
-// A job that adds one of its own kind usually reads a source page by page. A line between the two would give each page
-// its own rank, and so its own cards. The later page therefore takes the place of the first one instead.
+// A line from one page of a source to the next would give each page its own rank, and so its own cards. The later page
+// therefore gets the lines of the earlier one instead.
 func (g *layoutGraph) drawAdditions(additions []db.AdditionsRow) {
 	hasLine := make([]bool, len(g.batches)) // added nodes that already follow the job, or another node that it added
 	hasParent := make([]bool, len(g.batches))
@@ -119,7 +123,7 @@ func (g *layoutGraph) drawAdditions(additions []db.AdditionsRow) {
 				continue
 			}
 			lines := []dag.Edge{{Parent: adder, Child: node, On: on}}
-			if g.kindIndexes[node] == g.kindIndexes[adder] && !hasParent[node] {
+			if g.isNextPage(node, adder) && !hasParent[node] {
 				lines = withNodeReplaced(linesOf[adder], adder, node)
 				if g.names[node] == "" {
 					g.names[node] = g.names[adder]
@@ -131,6 +135,12 @@ func (g *layoutGraph) drawAdditions(additions []db.AdditionsRow) {
 			}
 		}
 	}
+}
+
+// isNextPage reports whether an added job continues the work of the job that added it. A job with a name of its own is
+// another step, unless it is a producer.
+func (g *layoutGraph) isNextPage(node, adder dag.ID) bool {
+	return g.kindIndexes[node] == g.kindIndexes[adder] && (g.isProducer[node] || g.names[node] == "")
 }
 
 // withNodeReplaced returns a copy of some edges, each of which has old at one end.

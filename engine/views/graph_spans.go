@@ -39,7 +39,7 @@ func (g *spanGraph) standInFor(node int32) int32 {
 func (g *spanGraph) addRow(row *db.NodesOfSpansRow, kind string) {
 	g.standIns[row.Node-g.first] = int32(len(g.numbers))
 	g.numbers = append(g.numbers, row.Node)
-	g.addNode(dag.ID(g.standInFor(row.Batch)), kind, row.Name, row.IsBatch)
+	g.addNode(dag.ID(g.standInFor(row.Batch)), kind, row)
 }
 
 // sizeOfSpans returns the number of nodes in some spans.

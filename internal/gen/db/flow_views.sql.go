@@ -284,16 +284,17 @@ func (q *Queries) MemberSpans(ctx context.Context, arg MemberSpansParams) ([]Mem
 }
 
 const nodesOfSpans = `-- name: NodesOfSpans :many
-SELECT n.node, n.batch, n.route, n.name, n.is_batch
+SELECT n.node, n.batch, n.route, n.name, n.is_batch, n.is_producer
   FROM (SELECT unnest($1::int4[]) AS lo, unnest($2::int4[]) AS hi) s
  CROSS JOIN LATERAL (
-       SELECT j.node, COALESCE(j.batch, 0)::int4 AS batch, j.route, COALESCE(j.name, '')::text AS name, false AS is_batch
+       SELECT j.node, COALESCE(j.batch, 0)::int4 AS batch, j.route, COALESCE(j.name, '')::text AS name, false AS is_batch,
+              (COALESCE(j.flags, 0) & 65536 <> 0)::bool AS is_producer
          FROM jobs j WHERE j.workflow_id = $3 AND j.node BETWEEN s.lo AND s.hi
        UNION ALL
-       SELECT f.node, COALESCE(f.batch, 0)::int4, f.route, COALESCE(f.name, '')::text, false
+       SELECT f.node, COALESCE(f.batch, 0)::int4, f.route, COALESCE(f.name, '')::text, false, COALESCE(f.flags, 0) & 65536 <> 0
          FROM finished_jobs f WHERE f.workflow_id = $3 AND f.node BETWEEN s.lo AND s.hi
        UNION ALL
-       SELECT b.node, b.parent, 0::int4, COALESCE(b.name, '')::text, true
+       SELECT b.node, b.parent, 0::int4, COALESCE(b.name, '')::text, true, false
          FROM batches b WHERE b.workflow_id = $3 AND b.node BETWEEN s.lo AND s.hi OFFSET 0) n
  ORDER BY n.node
 `
@@ -305,11 +306,12 @@ type NodesOfSpansParams struct {
 }
 
 type NodesOfSpansRow struct {
-	Node    int32
-	Batch   int32
-	Route   int32
-	Name    string
-	IsBatch bool
+	Node       int32
+	Batch      int32
+	Route      int32
+	Name       string
+	IsBatch    bool
+	IsProducer bool
 }
 
 // The nodes in some ranges of numbers, in their order, as the cards of a graph need them. A batch has route 0.
@@ -328,6 +330,7 @@ func (q *Queries) NodesOfSpans(ctx context.Context, arg NodesOfSpansParams) ([]N
 			&i.Route,
 			&i.Name,
 			&i.IsBatch,
+			&i.IsProducer,
 		); err != nil {
 			return nil, err
 		}
