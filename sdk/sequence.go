@@ -54,7 +54,7 @@ func (r *reading) repeats(earlier *reading) bool {
 	return r.jobs == earlier.jobs && r.digest == earlier.digest && (earlier.jobsDiffer || earlier.isComplete)
 }
 
-var errUsedUp = errors.New("the iterator no longer yields the jobs that an earlier call or try read from it, so it seems to be used up; " +
+var errUsedUp = errors.New("the iterator does not restart after an earlier call or try has read from it, so jobs would be missing; " +
 	"build the workflow again with a new iterator, which should open its file or query itself")
 
 // read passes each job to visit, with its position from 1. It returns nil only if those jobs can be taken for the whole
@@ -98,6 +98,8 @@ func (s *sequence) read(ctx context.Context, location func() string, visit func(
 	switch {
 	case err != nil:
 		return iteratorError(found+1, err)
+	case ctx.Err() != nil:
+		return &sequenceError{fmt.Errorf("%s: %w", location(), cutShortError(ctx))}
 	case found == 0 || found < enough:
 		return invalid(fmt.Errorf("%s: %w", location(), errUsedUp))
 	}

@@ -195,8 +195,8 @@ func (g *Group) AddFrom(producer Job) {
 // invalid, Submit fails and nothing is stored.
 //
 // The iterator runs later: in [Client.Submit], or after the handler or callback that added it has returned. So open and
-// close files and queries inside it. A closed source looks like a short or empty list, and the SDK can only log a
-// warning the first time that an iterator yields no jobs.
+// close files and queries inside it. The SDK cannot tell a closed source from a short list, but it logs a warning if
+// the list is empty.
 //
 // Each call reads the iterator once. If you submit the workflow again after an error and the iterator does not restart,
 // Submit returns [ErrInvalid]. The same can happen if a request fails after more than 64 MiB of jobs, which is how much
