@@ -233,7 +233,9 @@ func TestOtherReadsAgreeWithTheCardsOfALargeRun(t *testing.T) {
 	s := newImportScene(t, thresholds.Graphs{LayoutNodes: 10, StageNodes: 1000, StageLinks: 1000})
 	id := s.run("one producer", false, false, true)
 	s.must("rerun -y " + id) // the first files are replaced
-	s.line("wait " + id)
+	if _, err := s.client.Run(id).Wait(t.Context()); err != nil {
+		t.Fatal(err)
+	}
 	if err := s.checkCards(id, importPages, false, true); err != nil {
 		t.Errorf("after a rerun: %v", err)
 	}
