@@ -39,6 +39,8 @@ type exception struct {
 	form idForm
 	// mayBeTitle is set for a line that may as well be a title, a header or a comment.
 	mayBeTitle bool
+	// hasRemark is set if the end of the text was taken for a comment or a date.
+	hasRemark bool
 	// foundExactly and foundLoosely say how rows have matched it.
 	foundExactly, foundLoosely bool
 }
@@ -70,6 +72,8 @@ type exceptFile struct {
 	comparedColumn string
 	// idIsListed is set if the file has the id of a row, although its header names another column.
 	idIsListed bool
+	// wholeIDs are the cells of rows that equal an entry together with its supposed remark.
+	wholeIDs []string
 }
 
 // find reports whether the file has a cell's Identity, and notes that.
@@ -77,6 +81,9 @@ func (f *exceptFile) find(identity string) bool {
 	f.comparedForms |= formOf(identity)
 	exact := f.exact[digestOf(identity)]
 	if exact != nil {
+		if exact.hasRemark && !f.isOfSeries && identity == Identity(exact.text) {
+			f.wholeIDs, exact.hasRemark = append(f.wholeIDs, identity), false
+		}
 		exact.foundExactly = true
 	}
 	if len(f.loose) == 0 {
@@ -257,6 +264,9 @@ type exceptions struct {
 	isOfSeries bool
 	// earlierUnfinished has the unfinished lines of earlier versions of the files.
 	earlierUnfinished []unfinishedLine
+	// wholeIDs has the Identity of each entry that only seems to end with a remark, because a row has the same text. The entry
+	// "Acme (UK)" then does not exclude the row "Acme".
+	wholeIDs map[string]bool
 	// files is nil until the first row has shown the columns of the list.
 	files []*exceptFile
 }
@@ -367,6 +377,19 @@ func (all *exceptions) unfinishedLines() (lines []unfinishedLine) {
 
 // revise reports whether the list has to be read again.
 func (all *exceptions) revise() bool {
+	known := len(all.wholeIDs)
+	for _, f := range all.files {
+		for _, id := range f.wholeIDs {
+			if all.wholeIDs == nil {
+				all.wholeIDs = map[string]bool{}
+			}
+			all.wholeIDs[id] = true
+		}
+	}
+	if len(all.wholeIDs) > known {
+		all.files = nil
+		return true
+	}
 	revised := false
 	for _, f := range all.files {
 		revised = f.revise() || revised

@@ -23,9 +23,14 @@ type twoJudges struct {
 
 func newTwoJudges(t *testing.T, id string) twoJudges {
 	t.Helper()
+	return newTwoJudgesOf(t, id, "no,email,consent\n41,zed@example.com,yes\n42,cat@example.com,yes\n43,ann@example.com,yes\n")
+}
+
+func newTwoJudgesOf(t *testing.T, id, list string) twoJudges {
+	t.Helper()
 	folder := recheckFolder{t, t.TempDir()}
-	folder.write("list.csv", "no,email,consent\n41,zed@example.com,yes\n42,cat@example.com,yes\n43,ann@example.com,yes\n")
-	folder.write("left.csv", id+"\n")
+	folder.write("list.csv", list)
+	folder.write("left.csv", "email\n")
 	e, rows, err := folder.read(id)
 	if err != nil {
 		t.Fatal(err)

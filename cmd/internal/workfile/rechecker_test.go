@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -26,7 +27,7 @@ func (f recheckFolder) write(name, text string) {
 // read reads the list as a submission does, and returns its entry and the rows that get a job.
 func (f recheckFolder) read(id string) (*Entry, []Row, error) {
 	f.t.Helper()
-	text := "name: x\nonce: x\njobs:\n  mails:\n    each: {file: list.csv, id: " + id + ", except: left.csv, where: {consent: yes}, recheck: true}\n" +
+	text := "name: x\nonce: x\njobs:\n  mails:\n    each: {file: list.csv, id: " + strconv.Quote(id) + ", except: left.csv, where: {consent: yes}, recheck: true}\n" +
 		"    kind: smtp\n    args: {to: '${row.email}', text: Hello}\n"
 	file, err := Read(filepath.Join(f.dir, "x.yaml"), text, nil, time.Now())
 	if err != nil {

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"encoding/csv"
 	"errors"
 	"fmt"
 	"io"
@@ -139,13 +138,25 @@ func (r Row) asTable(needed []string) iter.Seq2[tableRow, error] {
 		var text bytes.Buffer
 		cells := make([]string, len(r.Columns))
 		copy(cells, r.Cells)
-		_ = csv.NewWriter(&text).WriteAll([][]string{r.Columns, cells}) // a buffer takes everything
+		writeQuoted(&text, r.Columns)
+		writeQuoted(&text, cells)
 		for row, err := range table.ReadFrom(&text, table.Options{Columns: needed, Delimiter: ",", HeaderRow: 1}) {
 			if !yield(tableRow{Row: row}, err) {
 				return
 			}
 		}
 	}
+}
+
+// writeQuoted writes a line of CSV. It quotes every cell, so that a first column such as <id> is not taken for another format.
+func writeQuoted(text *bytes.Buffer, cells []string) {
+	for i, cell := range cells {
+		if i > 0 {
+			text.WriteByte(',')
+		}
+		text.WriteString(`"` + strings.ReplaceAll(cell, `"`, `""`) + `"`)
+	}
+	text.WriteByte('\n')
 }
 
 // errNotListed means that a list does not have a row.
