@@ -65,6 +65,7 @@ func (f *fleet) pass(d time.Duration, resetsFrom string) (sent, failed int) {
 	return outcomes[heddle.Succeeded], outcomes[heddle.Failed]
 }
 
+// A restarted worker recognizes the quota again if three of the remaining emails reach it.
 func TestDeploysFailNoEmailBehindAnUnrecognizedQuota(t *testing.T) {
 	for _, c := range []struct{ period, deployEvery time.Duration }{
 		{time.Hour, time.Hour}, {time.Hour, 31 * time.Minute}, {time.Hour, 6 * time.Hour}, {24 * time.Hour, 12 * time.Hour}, {24 * time.Hour, 23 * time.Hour},
@@ -72,13 +73,14 @@ func TestDeploysFailNoEmailBehindAnUnrecognizedQuota(t *testing.T) {
 		for _, workers := range []int{1, 3} {
 			synctest.Test(t, func(t *testing.T) {
 				f := startFleet(t, workers, quota(".", "550 no", 10, c.period))
-				f.submit(41, "reader")
+				emails := 40 + 2*workers + 1
+				f.submit(emails, "reader")
 				var sent, failed int
 				for range 6 * c.period / c.deployEvery {
 					sent, failed = f.pass(c.deployEvery, "")
 					f.deploy()
 				}
-				if sent != 41 {
+				if sent != emails {
 					t.Errorf("%v, deploys every %v, %d workers: %d sent, %d failed", c.period, c.deployEvery, workers, sent, failed)
 				}
 			})
@@ -106,13 +108,13 @@ func TestRejectionsInARowFailAfterADay(t *testing.T) {
 	}
 }
 
-func TestALoneRejectionFailsAfterADayDespiteDeploys(t *testing.T) {
+func TestALoneRejectionFailsWithinAnHourDespiteADeploy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := startFleet(t, 1, refusingBad(unexplained))
 		f.submit(1, "bad")
-		f.pass(13*time.Hour, "")
+		f.pass(15*time.Minute, "")
 		f.deploy()
-		if _, failed := f.pass(12*time.Hour, ""); failed != 1 {
+		if _, failed := f.pass(45*time.Minute, ""); failed != 1 {
 			t.Error("the email still waits")
 		}
 	})

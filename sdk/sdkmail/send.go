@@ -34,8 +34,9 @@ const resourceKind = "smtp"
 //     [heddle.Throttled] or [heddle.Snooze]. The job waits without using up an attempt. It fails after 24 hours if the
 //     worker cannot connect or log in, and after five days if the server keeps rejecting it and never renews the quota.
 //   - If a rejection is unclear, Send waits up to four seconds, and tries again if the server has accepted another email.
-//     A second rejection then counts against the email. Otherwise the job is postponed. If three recipients in a row get
-//     an unclear rejection, their campaign is held for up to 24 hours, and other email continues.
+//     A second rejection then counts against the email. Otherwise the job is postponed, and the rejection counts after
+//     about 20 minutes, unless it has behaved like a quota. If three recipients in a row get an unclear rejection, their
+//     campaign is held for up to 24 hours, and other email continues.
 //   - If no connection becomes free within five seconds, the error is a [heddle.Snooze]. Return it, because later
 //     calls in the same attempt fail too. If the handler has already sent an email, Send keeps waiting instead.
 //   - If the server does not reply after the email was fully transmitted, the error wraps [ErrInDoubt].

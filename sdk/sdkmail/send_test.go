@@ -152,13 +152,13 @@ func TestUnexplainedRefusalFailsOnlyItsEmail(t *testing.T) {
 	})
 }
 
-func TestALoneUnexplainedRefusalFailsAfterADay(t *testing.T) {
+func TestALoneUnexplainedRefusalFailsWithinHalfAnHour(t *testing.T) {
 	forEachCaller(t, func(t *testing.T, start func(func(mailtest.Turn) string) *scenario) {
 		s := start(mailtest.At(".", unexplained))
 		run := s.submit(hello, 1)
-		s.pass(23 * time.Hour)
+		s.pass(15 * time.Minute)
 		run.Want(map[string]heddle.Outcome{"": 0})
-		s.pass(2 * time.Hour)
+		s.pass(15 * time.Minute)
 		run.Want(map[string]heddle.Outcome{"": heddle.Failed})
 	})
 }

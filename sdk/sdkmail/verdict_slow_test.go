@@ -72,20 +72,22 @@ func TestALetterAndItsAlarmOutlastARefusalOfTheAccount(t *testing.T) {
 	}
 }
 
-// Without another email to compare with, the reply may be a quota.
-func TestOneRefusedMailOnAnIdleWorkerWaitsForAnother(t *testing.T) {
+// Without another email to compare with, the reply may be a quota. So it counts only after some time.
+func TestOneRefusedMailOnAnIdleWorkerWaitsBrieflyForAnother(t *testing.T) {
 	for reply, want := range map[string]string{unexplained: "failed", "451 4.3.0 try again": "retried"} {
-		synctest.Test(t, func(t *testing.T) {
-			c := startCampaign(t, 1, refusingBad(reply))
-			c.add(1, "bad", "")
-			if _, charged, last := c.after(time.Hour); charged != 0 {
-				t.Errorf("%s: %v", reply, last)
-			}
-			c.add(1, "reader", "")
-			if _, charged, last := c.after(holdLongest); charged != 1 || verdict(last) != want {
-				t.Errorf("%s: %v", reply, last)
-			}
-		})
+		for others, wait := range []time.Duration{15 * time.Minute, 4 * time.Minute} {
+			synctest.Test(t, func(t *testing.T) {
+				c := startCampaign(t, 1, refusingBad(reply))
+				c.add(1, "bad", "")
+				if _, charged, last := c.after(wait); charged != 0 {
+					t.Errorf("%s: %v", reply, last)
+				}
+				c.add(others, "reader", "")
+				if _, charged, last := c.after(10 * time.Minute); charged != 1 || verdict(last) != want {
+					t.Errorf("%s, %d other emails: %v", reply, others, last)
+				}
+			})
+		}
 	}
 }
 
@@ -151,14 +153,20 @@ func TestRollingQuotaLosesNoMail(t *testing.T) {
 	})
 }
 
-func TestAQuotaInAnyWordsLosesNoMail(t *testing.T) {
-	for _, reply := range []string{"554 Your account is on probation", "550 5.7.1 no", "451 no", "550 5.4.5 Daily user sending limit exceeded", "550 mailbox unavailable"} {
+// One or two emails behind a quota in unknown words cannot be told from bad addresses at the end of the list.
+func TestAQuotaInAnyWordsLosesOnlyALoneRemainder(t *testing.T) {
+	const recognized = "550 5.4.5 Daily user sending limit exceeded"
+	for _, reply := range []string{"554 Your account is on probation", "550 5.7.1 no", "451 no", recognized, "550 mailbox unavailable"} {
 		for _, step := range []string{"MAIL", "RCPT", "."} {
 			for _, mails := range []int{11, 12, 21, 23, 34} {
 				synctest.Test(t, func(t *testing.T) {
 					c := startCampaign(t, 1, quota(step, reply, 10, time.Hour))
 					c.add(mails, "reader", "")
-					if sent, charged, last := c.after(12 * time.Hour); sent != mails {
+					want := mails
+					if first, _, _ := c.after(10 * time.Minute); reply != recognized && mails-first < streakLength {
+						want = first
+					}
+					if sent, charged, last := c.after(12 * time.Hour); sent < want || sent+charged != mails {
 						t.Errorf("%s at %s: %d of %d sent, %d charged: %v", reply, step, sent, mails, charged, last)
 					}
 				})
