@@ -14,6 +14,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
 
@@ -27,7 +28,26 @@ func (f *File) LookAhead(ctx context.Context, now time.Time, tell func(line stri
 	if err := f.lookAhead(ctx, now, tell, nil, &filesRead); err != nil {
 		return err
 	}
+	if warning := f.sizeWarning(); warning != "" {
+		tell("warning: " + warning)
+	}
 	return cmp.Or(f.checkSeriesAhead(), f.checkLimitsAgree())
+}
+
+// sizeWarning returns a warning if the lists of the file and of its nested files have too many rows for one run. The engine
+// would reject a nested file's rows only when they are due.
+func (f *File) sizeWarning() string {
+	jobs := 0
+	for _, e := range f.AllEntries() {
+		if e.Rows != nil && e.file.Series == nil {
+			jobs += e.Rows.Jobs
+		}
+	}
+	if jobs < dag.DefaultLimits.Nodes { // the run has other nodes too
+		return ""
+	}
+	return fmt.Sprintf("the lists have %s in total, but by default a run can have at most %s, so some of them would not start; "+
+		"make sure that the engine runs with a larger --max-nodes", Count(jobs, "job"), Count(dag.DefaultLimits.Nodes, "node"))
 }
 
 // lookAhead is LookAhead for a file that the files at the paths in outer lead to. It counts the files in filesRead.

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/heddle-io/heddle/dag"
 )
 
 // Each of ten small files runs the next one six times, which would be millions in all.
@@ -28,6 +30,30 @@ func TestFilesThatRunTooManyAreRefused(t *testing.T) {
 		}
 		if (err != nil) != isRefused || isRefused && !strings.Contains(err.Error(), "f0.yaml would run more than 1000 files") {
 			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestListsThatTogetherExceedTheDefaultSizeOfARunCauseAWarning(t *testing.T) {
+	t.Parallel()
+	folder := recheckFolder{t, t.TempDir()}
+	const emails = "  emails: {each: {file: list.csv, id: email}, kind: smtp, args: {to: '${row.email}', text: Hello}}\n"
+	folder.write("list.csv", "email\nann@example.com\nbob@example.com\n")
+	folder.write("reminder.yaml", "name: reminder\njobs:\n"+emails)
+	for offers, wantsWarning := range map[int]bool{dag.DefaultLimits.Nodes - 100: false, dag.DefaultLimits.Nodes - 1: true} {
+		f, err := Read(filepath.Join(folder.dir, "offer.yaml"), "name: offer\nonce: x\njobs:\n"+emails+"  remind: {after: emails, run: reminder.yaml}\n", nil, time.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(f.Close)
+		if err := f.Entries[0].ReadRows(t.Context(), &Known{}); err != nil {
+			t.Fatal(err)
+		}
+		f.Entries[0].Rows.Jobs = offers
+		var told strings.Builder
+		err = f.LookAhead(t.Context(), time.Now(), func(line string) { told.WriteString(line + "\n") })
+		if err != nil || strings.Contains(told.String(), "--max-nodes") != wantsWarning {
+			t.Errorf("%d offers and 2 reminders: %v\n%s", offers, err, &told)
 		}
 	}
 }
