@@ -97,31 +97,42 @@ func (s shop) register(w heddle.Registry) {
 }
 
 // addOffers adds a job for each subscriber. The jobs are stored only if addOffers succeeds, so a retry cannot create
-// duplicates.
+// duplicates. AddSeq streams them to the engine, so the worker holds only the IDs in memory.
 func (s shop) addOffers(ctx context.Context, campaign string) error {
 	rows, _ := s.db.Query(ctx, "SELECT id FROM customers WHERE subscribed ORDER BY id") // CollectRows returns the error
 	ids, err := pgx.CollectRows(rows, pgx.RowTo[int64])
-	for _, id := range ids {
-		heddle.Then(ctx).Add(email{Campaign: campaign, Customer: id}.job())
+	if err != nil {
+		return err
 	}
-	return err
+	heddle.Then(ctx).AddSeq(func(yield func(heddle.Job, error) bool) {
+		for _, id := range ids {
+			if !yield(email{Campaign: campaign, Customer: id}.job(), nil) {
+				return
+			}
+		}
+	})
+	return nil
 }
 
 // addReminders adds a job for each customer who got the offer. Under a rate limit, also omit the buyers here,
 // because a skipped job counts against the limit.
 func addReminders(ctx context.Context, campaign string) error {
-	for offer, err := range Send.AllResults(ctx, "offers") {
-		if err != nil {
-			return err
+	heddle.Then(ctx).AddSeq(func(yield func(heddle.Job, error) bool) {
+		for offer, err := range Send.AllResults(ctx, "offers") {
+			var e email
+			if err == nil {
+				e, err = Send.ArgsOf(offer)
+			}
+			if err != nil {
+				yield(heddle.Job{}, err)
+				return
+			}
+			reminder := email{Campaign: campaign, Customer: e.Customer, Reminder: true}
+			if offer.Outcome == heddle.Succeeded && !yield(reminder.job(), nil) {
+				return
+			}
 		}
-		e, err := Send.ArgsOf(offer)
-		if err != nil {
-			return err
-		}
-		if offer.Outcome == heddle.Succeeded {
-			heddle.Then(ctx).Add(email{Campaign: campaign, Customer: e.Customer, Reminder: true}.job())
-		}
-	}
+	})
 	return nil
 }
 
