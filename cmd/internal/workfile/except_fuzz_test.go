@@ -16,3 +16,14 @@ func FuzzSuppressionList(f *testing.F) {
 		}
 	})
 }
+
+func FuzzPlainAddress(f *testing.F) {
+	for _, text := range []string{"Ann.B+1@example.com", "@a", "a@", "a@b@c", "a@b.", "-@-a", "a@b c", "'a@b"} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		if isPlainAddress(text) && (!IsAddress(text) || addressInLine.FindString(text) != text) {
+			t.Errorf("%q is not one address", text)
+		}
+	})
+}

@@ -8,14 +8,23 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
+	"sync/atomic"
 )
 
 // Rechecker applies an Exclusion to rows, with the files as they are at each call. It parses a file again only when that
 // has changed. It is safe for concurrent use.
+//
+// One look at the files serves all calls that began before it. Otherwise a large file that keeps changing would be parsed
+// for each call.
 type Rechecker struct {
 	exclusion *Exclusion
 	each      *Each
 	turn      chan struct{} // full during a call
+
+	// calls numbers the calls as they begin, and call is the one that has the turn. exceptServes and whereServes are the last
+	// call that had begun before the latest look at those files.
+	calls                           atomic.Uint64
+	call, exceptServes, whereServes uint64
 
 	// except is nil if its files could not be read. exceptSources include the list if that was needed to interpret them.
 	except        *exceptions
@@ -63,15 +72,30 @@ func NewRechecker(x *Exclusion) *Rechecker {
 // Check says whether the files exclude a row, which must have its Columns. cells are those that the row's job is about
 // to use; a retry may have corrected them. An error means that the files cannot tell.
 func (r *Rechecker) Check(ctx context.Context, stored Row, cells map[string]string) (Verdict, error) {
+	call := r.calls.Add(1)
 	select {
 	case r.turn <- struct{}{}:
 		defer func() { <-r.turn }()
 	case <-ctx.Done():
 		return Verdict{}, context.Cause(ctx)
 	}
+	r.call = call
 	verdict, err := r.judge(ctx, stored, cells)
 	verdict.Warnings, r.newWarnings = r.newWarnings, nil
 	return verdict, err
+}
+
+// beginLook reports whether the call has to look at some files, because it began after the latest look at them.
+func (r *Rechecker) beginLook(serves *uint64) bool {
+	if r.call <= *serves {
+		return false
+	}
+	*serves = r.calls.Load()
+	return true
+}
+
+func (r *Rechecker) exceptHasChanged() bool {
+	return r.exceptSources == nil || isIOError(r.exceptErr) || slices.ContainsFunc(r.exceptSources, (*fileVersion).hasChanged)
 }
 
 func (r *Rechecker) judge(ctx context.Context, stored Row, cells map[string]string) (Verdict, error) {
@@ -114,7 +138,7 @@ func (r *Rechecker) judgeExcept(ctx context.Context, stored Row) (exceptVerdict,
 		if err != nil {
 			return exceptVerdict{}, err
 		}
-		if r.exceptSources == nil || isIOError(r.exceptErr) || slices.ContainsFunc(r.exceptSources, (*fileVersion).hasChanged) {
+		if r.beginLook(&r.exceptServes) && r.exceptHasChanged() {
 			r.readExcept(ctx, row)
 		}
 		if r.except == nil {
@@ -194,7 +218,7 @@ func (r *Rechecker) isNotKept(ctx context.Context, row Row) (bool, error) {
 	if len(r.exclusion.Where) == 0 {
 		return false, nil
 	}
-	if isIOError(r.whereErr) || r.whereSource.hasChanged() {
+	if r.beginLook(&r.whereServes) && (isIOError(r.whereErr) || r.whereSource.hasChanged()) {
 		r.whereSource = versionOf(ctx, r.each.File)
 		r.where, r.whereErr = r.readWhere()
 	}

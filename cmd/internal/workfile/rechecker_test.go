@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
@@ -148,6 +149,46 @@ func TestRecheckParsesOnlyAFileThatHasChanged(t *testing.T) {
 	want("", true, true)
 	folder.write("list.csv", "email,consent\nann@example.com,no\n")
 	want(NotKeptWhenDue, false, true)
+}
+
+// Somebody unsubscribes, and the recipient list is exported again, between any two checks.
+func TestOneReadingOfTheFilesServesAllWaitingEmails(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		j := newTwoJudges(t, "email")
+		r, zed, ann := j.rechecker, j.rows[0], j.rows[2]
+		list, except := "email,consent\nann@example.com,yes\n", "email\nzed@example.com\n"
+		j.save(except)
+		exceptReadings, listReadings := map[*exceptions]bool{}, map[*fileVersion]bool{}
+		r.turn <- struct{}{} // the goroutines below get their turns in order
+		for i := range 10 {
+			go func() {
+				row, want := []Row{ann, zed}[i%2], []string{"", ExceptedWhenDue}[i%2]
+				if verdict, err := r.Check(t.Context(), row, nil); err != nil || verdict.Why != want {
+					t.Errorf("%s: %+v, %v", row.ID, verdict, err)
+				}
+			}()
+			synctest.Wait()
+			go func() {
+				r.turn <- struct{}{}
+				defer func() { <-r.turn }()
+				exceptReadings[r.except], listReadings[r.whereSource] = true, true
+				list, except = list+fmt.Sprintf("new%d@example.com,yes\n", i), except+fmt.Sprintf("left%d@example.com\n", i)
+				j.write("list.csv", list)
+				j.save(except)
+			}()
+			synctest.Wait()
+		}
+		<-r.turn
+		synctest.Wait()
+		if len(exceptReadings) != 1 || len(listReadings) != 1 {
+			t.Errorf("the suppression list was read %d times, and the recipient list %d times", len(exceptReadings), len(listReadings))
+		}
+		j.save(except + "ann@example.com\n")
+		if verdict, err := r.Check(t.Context(), ann, nil); verdict.Why != ExceptedWhenDue {
+			t.Errorf("after Ann has unsubscribed: %+v, %v", verdict, err)
+		}
+	})
 }
 
 func TestRecheckAfterUsualAccidents(t *testing.T) {
