@@ -227,17 +227,15 @@ func (c *change) makePlan(ctx context.Context, args []string) (*changePlan, erro
 	if err != nil {
 		return nil, err
 	}
-	if c.isRetry() && strings.HasPrefix(f.GetTag(), series.Tag("")) {
-		// The runs of a series have that tag, but not their jobs.
+	if c.isRetry() && len(args) == 1 && strings.HasPrefix(f.GetTag(), series.Tag("")) {
+		// The runs of a series have that tag, but of their jobs only those of the rows.
 		ids, err := runsToRetry(ctx, c.e, f.GetTag())
-		switch {
-		case err != nil:
+		if err != nil {
 			return nil, err
-		case len(ids) > 0 && len(args) == 1:
+		}
+		if len(ids) > 0 {
 			c.idsCameFromSearch = true
 			return c.planIDs(ctx, ids)
-		case len(ids) > 0:
-			c.p.say("that tag is on the runs of a series, not on their jobs, so it cannot be combined with other search terms; to retry all runs of the series: " + c.p.commandLine("retry", output.ShellWord("tag:"+f.GetTag())))
 		}
 	}
 	return &changePlan{selections: []*heddlev1.Selection{c.selectionFor(f)}, usesOperations: true, needsConfirmation: true}, nil

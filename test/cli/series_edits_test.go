@@ -166,6 +166,8 @@ func TestEditsOfASeries(t *testing.T) {
 		o.reads("yes\nnew\n", file, exitDone)
 		jobs := o.table("again", "heddle_job")
 		o.want(o.heddle("", "retry", "tag:series/again", "--dry-run"), exitDone, "would retry 3 jobs")
+		o.want(o.heddle("", "retry", "tag:series/again", "kind:smtp", "--dry-run"), exitDone, "would retry 3 jobs")
+		o.want(o.heddle("", "dismiss", "tag:series/again", "--dry-run"), exitDone, "would dismiss 3 jobs")
 		o.write("again-left.csv", people("left", "gone2"))
 		for i, address := range []string{"left", "new", "back"} { // Both the new address and the old one count.
 			o.want(o.heddle("", "retry", jobs[i], "--set", "email="+address+"@example.com"), exitDone)
