@@ -196,7 +196,7 @@ func (p *Plan) runsInTurn() (runs int64) {
 	return runs
 }
 
-// StartEarly names a continuation of the sleep that would end. nodes is the size of a batch, and 0 for a job.
+// StartEarly names a continuation of the sleep that would end. nodes is the size of a batch, and 0 for a job or if it is unknown.
 func (p *Plan) StartEarly(name string, nodes int64) {
 	if nodes > 0 {
 		name += " with about " + countOf(nodes, "job")

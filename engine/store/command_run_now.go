@@ -139,13 +139,17 @@ func planEarlyStart(ctx context.Context, tx *pipelinedTx, c db.ContinuationsOfRo
 	if err != nil {
 		return err
 	}
+	size := int64(last - first + 1)
 	for _, member := range members {
 		if slices.Contains(readerRoutes, member.Route) { // its rows are no jobs yet, so any number would be too small
 			tx.plan.ReadEarly(name, member.Name)
 			return nil
 		}
+		if member.Flags&model.FlagProducer != 0 {
+			size = 0 // unknown until the producer has run
+		}
 	}
-	tx.plan.StartEarly(name, int64(last-first+1))
+	tx.plan.StartEarly(name, size)
 	return nil
 }
 

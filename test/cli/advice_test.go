@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -45,6 +46,22 @@ jobs:
 `)
 	o.id(o.write("chain.yaml", "name: chain\nonce: chain\njobs:\n  rest: {sleep: 3d}\n  remind: {after: rest, run: later.yaml}\n"))
 	o.want(o.line("trigger chain/rest --dry-run"), 0, `"remind" with one job for each row that later.yaml reads for it.`)
+}
+
+func TestTheEndOfASleepDoesNotCountAProducerAsItsJobs(t *testing.T) {
+	t.Parallel()
+	s := newFiguresScene(t)
+	wf := heddle.NewWorkflow("offer")
+	rest := wf.Sleep(72*time.Hour, heddle.JobOptions{Name: "rest"})
+	wf.Batch("reminders").After(rest).AddFrom(s.namedPart("list", 1))
+	run, err := s.client.Submit(t.Context(), wf)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := call(t, []string{"HEDDLE_ENGINE=" + s.url}, "trigger", run.ID()+"/rest", "--dry-run")
+	if want := `could start at once: "reminders".`; !strings.Contains(got.out+got.err, want) {
+		t.Errorf("the plan lacks %q:\n%s%s", want, got.out, got.err)
+	}
 }
 
 func TestARetryAfterARefundNeedsConfirmation(t *testing.T) {
