@@ -48,12 +48,14 @@ func (f folders) check(path string) error {
 		return err
 	}
 	for _, folder := range f {
+		if isInside(target, folder) { // The target has no links, so neither has a folder that its path begins with.
+			return nil
+		}
 		folder, err := followLinks(folder)
 		if err != nil {
 			return err
 		}
-		inside, err := filepath.Rel(folder, target)
-		if err == nil && filepath.IsLocal(inside) {
+		if isInside(target, folder) {
 			return nil
 		}
 	}
@@ -62,6 +64,11 @@ func (f folders) check(path string) error {
 	}
 	return fmt.Errorf("%s is outside the folders that this worker may read (%s); move it there, or start the worker with --allow-run %s",
 		target, strings.Join(f, ", "), clioutput.ShellWord(filepath.Dir(target)))
+}
+
+func isInside(path, folder string) bool {
+	inside, err := filepath.Rel(folder, path)
+	return err == nil && filepath.IsLocal(inside)
 }
 
 // followLinks returns a path without symbolic links. Its end need not exist.
