@@ -152,7 +152,7 @@ func TestHTTPMailer(t *testing.T) {
 	run := e.Submit(Campaign("spring"))
 	e.Advance(time.Hour)
 
-	const want = "offers: 1 sent, 0 skipped, 1 failed, 0 cancelled\n  422 Unprocessable Entity: invalid_recipient\nreminders: 0 sent, 0 skipped, 0 failed, 0 cancelled\n"
+	const want = "offers: 1 sent, 0 skipped, 1 failed, 0 cancelled\n  customer 1: 422 Unprocessable Entity: invalid_recipient\nreminders: 0 sent, 0 skipped, 0 failed, 0 cancelled\n"
 	if got := sdktest.Result(run, Report, "report"); got != want {
 		t.Errorf("the report is %v", got)
 	}
