@@ -1,5 +1,5 @@
-// Command mail measures how many mails a second two builds of the ready-made worker send, with
-// STARTTLS and a login. See README.md.
+// Command mail measures how fast Heddle sends email. It compares whole campaigns with a plain SMTP loop, or two builds of
+// the built-in worker with each other. See README.md.
 package main
 
 import (
@@ -23,7 +23,7 @@ var (
 	engine = flag.String("engine", "http://127.0.0.1:7400", "`URL` of a running engine")
 	worker = flag.String("worker", "", "the `program` to measure")
 	peer   = flag.String("peer", "", "the `program` to compare it with")
-	mails  = flag.Int("mails", 5000, "mails in each round")
+	mails  = flag.Int("mails", 5000, "recipients in each round")
 	size   = flag.Int("size", 2000, "`bytes` of text in each mail")
 	rounds = flag.Int("rounds", 3, "rounds for each program, in turns")
 	rtt    = flag.Duration("rtt", 0, "round-trip time to the mail server")
@@ -33,7 +33,11 @@ var (
 func main() {
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
-	err := compare(ctx)
+	run := compare
+	if *campaigns != "" {
+		run = compareCampaigns
+	}
+	err := run(ctx)
 	stop()
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "mail:", err)
@@ -68,7 +72,7 @@ func compare(ctx context.Context) error {
 
 // measure returns the mails a second, from the start of a worker to the end of the workflow.
 func measure(ctx context.Context, client *heddle.Client, program string) (float64, error) {
-	srv, err := serve(*rtt, !*plain)
+	srv, err := serve(*rtt, !*plain, nil)
 	if err != nil {
 		return 0, err
 	}

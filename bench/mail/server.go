@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bufio"
 	"crypto/rand"
 	"crypto/rsa"
 	"crypto/tls"
@@ -16,7 +17,7 @@ import (
 	"time"
 )
 
-// server is a mail server on loopback that needs STARTTLS and a login, and only counts.
+// server is a mail server on loopback that only counts. It needs STARTTLS and a login, unless it has an inbox.
 type server struct {
 	addr, caFile  string
 	mails, logins atomic.Int64
@@ -24,9 +25,10 @@ type server struct {
 	listener   net.Listener
 	tls        *tls.Config
 	pipelining bool
+	inbox      *inbox // may be nil
 }
 
-func serve(rtt time.Duration, pipelining bool) (*server, error) {
+func serve(rtt time.Duration, pipelining bool, in *inbox) (*server, error) {
 	key, err := rsa.GenerateKey(rand.Reader, 2048)
 	if err != nil {
 		return nil, err
@@ -47,7 +49,7 @@ func serve(rtt time.Duration, pipelining bool) (*server, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &server{addr: l.Addr().String(), caFile: ca.Name(), listener: l, pipelining: pipelining,
+	s := &server{addr: l.Addr().String(), caFile: ca.Name(), listener: l, pipelining: pipelining, inbox: in,
 		tls: &tls.Config{Certificates: []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}}}}
 	go func() {
 		for {
@@ -71,7 +73,9 @@ func (s *server) close() {
 
 func (s *server) talk(conn net.Conn) {
 	c := textproto.NewConn(conn)
-	var secure, known bool
+	secure, known := s.inbox != nil, s.inbox != nil
+	var recipient string
+	var message []byte
 	for answer := "220 bench"; ; {
 		_, _ = c.W.WriteString(answer + "\r\n")
 		if c.R.Buffered() == 0 && c.W.Flush() != nil { // answers to a group of commands go together
@@ -85,6 +89,8 @@ func (s *server) talk(conn net.Conn) {
 		switch verb, _, _ := strings.Cut(line, " "); {
 		case verb == "EHLO" && !secure:
 			answer = "250-bench\r\n250 STARTTLS"
+		case verb == "EHLO":
+			answer = s.offers()
 		case verb == "STARTTLS":
 			_ = c.PrintfLine("220 go on")
 			c, secure = textproto.NewConn(tls.Server(conn, s.tls)), true
@@ -99,13 +105,31 @@ func (s *server) talk(conn net.Conn) {
 			answer = "221 bye"
 		case !known:
 			answer = "530 log in first"
+		case verb == "RCPT":
+			recipient = line
 		case verb == "DATA":
 			_ = c.PrintfLine("354 go on")
-			if _, err := io.Copy(io.Discard, c.DotReader()); err != nil {
+			message, err = readMessage(c.R, message[:0])
+			if err != nil {
 				return
+			}
+			if s.inbox != nil {
+				s.inbox.receive(recipient, message)
 			}
 			s.mails.Add(1)
 		}
+	}
+}
+
+// readMessage appends the lines before the final dot to a buffer. It takes much less CPU time from the senders than
+// textproto's reader.
+func readMessage(r *bufio.Reader, message []byte) ([]byte, error) {
+	for {
+		line, err := r.ReadSlice('\n')
+		if err != nil || string(line) == ".\r\n" {
+			return message, err
+		}
+		message = append(message, line...)
 	}
 }
 
