@@ -249,12 +249,18 @@ func (cmd Command) Run(ctx context.Context) error {
 		runKind.Handle(w, filled(f, strictly(cfg.maxBody, runner.run)))
 	}
 	logger.Info("worker started", "engines", cfg.engines, "queues", cfg.queues, "kinds", kinds, "slots", cfg.slots)
+	ballast := make([]byte, ballastBytes)
 	err = w.Run(ctx)
+	runtime.KeepAlive(ballast)
 	if errors.Is(err, heddle.ErrDenied) {
 		return errors.New(strings.Replace(err.Error(), "in Go, set ClientConfig.Token", "set --token or HEDDLE_TOKEN", 1))
 	}
 	return err
 }
+
+// ballastBytes is untouched memory that counts as live for the garbage collector. A worker holds so little that the collector
+// would otherwise run every few dozen emails. A higher GOGC would also multiply the memory for a long list.
+const ballastBytes = 16 << 20
 
 func split(list string) []string {
 	var all []string
