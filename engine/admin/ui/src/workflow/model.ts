@@ -36,10 +36,12 @@ export function shownBatch(model: Model, batch: Batch): Batch {
   return members ? { ...batch, members } : batch;
 }
 
-/** How many of a run's failed jobs are tolerated or resolved. Only its cards count the resolved ones. */
-export function harmlessFailures({ workflow, scene }: Model): Record<"tolerated" | "resolved", number> {
-  const { tolerated, resolved } = harmlessFailuresOf(scene?.graph.cards.filter((c) => !c.isBatch).map((c) => scene.statuses[c.index]!.value) ?? []);
-  return { tolerated: Math.max(tolerated, toleratedOf(workflow ?? {}) - resolved), resolved };
+/** How many of a run's failed jobs are tolerated or resolved. The cards are exact, so the run's own count is used only if they lack some failures. */
+export function harmlessFailures({ workflow = {}, scene }: Model): Record<"tolerated" | "resolved", number> {
+  const statuses = scene?.graph.cards.filter((c) => !c.isBatch).map((c) => scene.statuses[c.index]!.value) ?? [];
+  const { tolerated, resolved } = harmlessFailuresOf(statuses);
+  const hasAllFailures = statuses.reduce((sum, s) => sum + s.counts.failed, 0) >= Number(workflow.jobs?.failed ?? 0);
+  return { tolerated: hasAllFailures ? tolerated : Math.max(tolerated, toleratedOf(workflow) - resolved), resolved };
 }
 
 /** Whether all failures of a run are tolerated or resolved, although the run has not failed. */
