@@ -41,6 +41,8 @@ type Reason struct {
 	//   - "circle": runs are waiting for each other.
 	//   - "concurrency": the job's batch is at its concurrency limit.
 	//   - "failed fast": the job's batch failed fast and stopped it.
+	//   - "trial": the work is waiting for the trial of a bulk retry with TryFirst.
+	//   - "updating": the job is waiting for a large change to its run, which is written in chunks.
 	//   - "incoming": jobs are still being added.
 	//   - "declined": the job is waiting for a worker with newer code.
 	//   - "cancel waits": a cancellation is waiting for a stuck flow.

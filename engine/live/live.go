@@ -308,15 +308,17 @@ func (p *Pages) readSight(ctx context.Context, view *heddlev1.View, since time.T
 // Watch implements api.Live.
 func (p *Pages) Watch(ctx context.Context, view *heddlev1.View, send func(*heddlev1.Sight) error) error {
 	view = proto.CloneOf(view)
-	var touched <-chan struct{}
+	var touched, ended <-chan struct{}
+	var id uid.Workflow
 	if view.GetWorkflowId() != "" {
-		id, err := wire.WorkflowID("view.workflow_id", view.GetWorkflowId())
+		var err error
+		id, err = wire.WorkflowID("view.workflow_id", view.GetWorkflowId())
 		if err != nil {
 			return err
 		}
 		sub := p.node.Subscribe(id)
 		defer sub.Stop()
-		touched = sub.Touched
+		touched, ended = sub.Touched, sub.Ended
 	}
 	tick := time.NewTicker(refreshInterval)
 	defer tick.Stop()
@@ -354,6 +356,11 @@ func (p *Pages) Watch(ctx context.Context, view *heddlev1.View, send func(*heddl
 			return ctx.Err()
 		case <-touched:
 			since = time.Now()
+		case <-ended: // this repeats for as long as a finished run is watched
+			since = time.Now()
+			if sight.GetWorkflow().GetWorkflow().GetFinishedAt() == nil {
+				p.sharedWorkflowOf(id, view).reading.ShortenRest()
+			}
 		case <-tick.C:
 			since = time.Now().Add(-maxWorkflowAge)
 			if !p.node.Leads() {

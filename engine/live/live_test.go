@@ -26,6 +26,7 @@ type fakePage struct {
 	hub       *Watchers
 	leads     bool
 	rates     int32
+	readTime  time.Duration // of a workflow
 	// successes on the node, and those in the statistics
 	succeeded, settled int64
 }
@@ -58,6 +59,7 @@ func (f *fakePage) Workflows(context.Context, *heddlev1.ListRequest) (*heddlev1.
 }
 
 func (f *fakePage) WorkflowGraph(_ context.Context, id uid.Workflow, _ *heddlev1.GraphRequest) (*heddlev1.Workflow, *heddlev1.GraphResponse, error) {
+	time.Sleep(f.readTime)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.workflows++
@@ -194,6 +196,33 @@ func TestWatchersShareReads(t *testing.T) {
 // not know, everything.
 // Jobs that have just succeeded are counted before the statistics have them, and
 // once when they do.
+func TestAnEndOrACommandShortensTheRestAfterASlowRead(t *testing.T) {
+	for name, c := range map[string]struct {
+		event     func(*fakePage, *Pages)
+		wantReads int
+	}{
+		"a change":  {func(f *fakePage, _ *Pages) { f.touch(0) }, 0},
+		"the end":   {func(f *fakePage, _ *Pages) { f.hub.Notify(nil, []uid.Workflow{{}}) }, 1},
+		"a command": {func(_ *fakePage, p *Pages) { p.NoteCommand() }, 1},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f, pages := newFakePage(t)
+			f.readTime = 3 * time.Second
+			ctx, cancel := context.WithCancel(t.Context())
+			defer pages.Wait()
+			defer cancel()
+			go func() { _ = pages.Watch(ctx, &heddlev1.View{WorkflowId: nobodys}, (&sights{}).send) }()
+			time.Sleep(15 * time.Second) // the rest begins after the second read
+			_, before := f.read()
+			c.event(f, pages)
+			time.Sleep(20 * time.Second)
+			if _, after := f.read(); after-before != c.wantReads {
+				t.Errorf("after %s: %d reads, want %d", name, after-before, c.wantReads)
+			}
+		})
+	}
+}
+
 func TestSuccessesAreCountedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, h := newFakePage(t)

@@ -41,7 +41,11 @@ func (v *Views) Graph(ctx context.Context, id uid.Workflow, req *heddlev1.GraphR
 
 // WorkflowGraph returns a workflow together with the result of Graph.
 func (v *Views) WorkflowGraph(ctx context.Context, id uid.Workflow, req *heddlev1.GraphRequest) (*heddlev1.Workflow, *heddlev1.GraphResponse, error) {
-	shown, err := v.loadCards(ctx, id, req)
+	load := v.loadCards
+	if req.GetBatch() != 0 {
+		load = v.loadShownCards
+	}
+	shown, err := load(ctx, id, req)
 	if err == nil && req.GetBatch() != 0 {
 		shown.cardSet, err = v.cardsOfBatch(ctx, shown, req.GetBatch())
 	}

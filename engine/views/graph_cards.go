@@ -83,8 +83,9 @@ type cardCacheEntry struct {
 	cardSet *cardSet
 }
 
-// cardCacheSize bounds the memory of the cache, since a set of cards can take some megabytes.
-const cardCacheSize = 16
+// cardCacheSize bounds the memory of the cache, since a set of cards can take some megabytes. It exceeds the 20 runs
+// that the admin page's history reads, so that those do not evict the open run.
+const cardCacheSize = 32
 
 // get returns the cached cards of a workflow, or nil. The workflow may have grown since.
 func (c *cardCache) get(id uid.Workflow, merging cardMerging) *cardSet {

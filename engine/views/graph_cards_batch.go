@@ -53,7 +53,8 @@ func (v *Views) readContentsOfBatch(ctx context.Context, whole *shownWorkflow, b
 	var nodes []int32
 	for _, s := range spans {
 		for node := s.Lo; node <= s.Hi && len(nodes) <= int(v.thresholds.LayoutNodes); node++ {
-			if !spansContain(omitted, node) && whole.cardSet.cardOf(node) != noCard {
+			isShown := node > whole.cardSet.nodeCount || whole.cardSet.cardOf(node) != noCard // the run may have grown since its layout
+			if isShown && !spansContain(omitted, node) {
 				nodes = append(nodes, node)
 			}
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/heddle-io/heddle/engine/store"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/thresholds"
 	"github.com/heddle-io/heddle/internal/uid"
 )
@@ -85,5 +86,44 @@ func TestLaterPagesShareTheCardsOfTheFirst(t *testing.T) {
 	}
 	if want := []int32{1, 3, 1, 3}; !slices.Equal(sizes, want) {
 		t.Errorf("the cards have the sizes %v, want %v", sizes, want)
+	}
+}
+
+func TestAFanOutOfTheAddersKindIsNotANextPage(t *testing.T) {
+	g := newLayoutGraph()
+	g.addNode(dag.Root, "shell", &db.NodesOfSpansRow{Name: "plan"})
+	for range 3 {
+		g.addNode(dag.Root, "shell", &db.NodesOfSpansRow{})
+	}
+	g.drawAdditions([]db.AdditionsRow{{ByNode: 1, FirstNode: 2, Nodes: 3}})
+	if picture := layout.Group(g); len(picture.Cards) != 2 || picture.Cards[0].Size != 1 || picture.Cards[1].Label == "plan" || len(picture.Edges) != 1 {
+		t.Errorf("the cards are %+v, with the lines %+v", picture.Cards, picture.Edges)
+	}
+}
+
+func TestAnItemsGraphReusesALargeLayoutButShowsLaterJobs(t *testing.T) {
+	s := openStore(t)
+	s.Views.thresholds.LayoutNodes = 10
+	id, req := grownRun(t, s, 20), &heddlev1.GraphRequest{MergeBatches: true}
+	shown, err := s.loadCards(t.Context(), id, req)
+	if err != nil {
+		t.Fatal(err)
+	}
+	shown.cardSet.reusableUntil = time.Now().Add(time.Hour) // as after a slow layout
+	item := shown.cardSet.lastNode + 1
+	for _, add := range []store.AppendRequest{
+		{ID: id, Chunk: model.Chunk{Nodes: []model.NewNode{{Batch: &model.NewBatch{Open: true}}}}},
+		{ID: id, Batch: dag.ID(item), Chunk: model.Chunk{Nodes: []model.NewNode{job("load")}}},
+	} {
+		if _, _, _, _, err := s.Append(t.Context(), add); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s.largeLayout <- struct{}{} // a new layout would wait until the context ends
+	ctx, cancel := context.WithTimeout(t.Context(), await.Patience)
+	defer cancel()
+	g, err := s.Graph(ctx, id, &heddlev1.GraphRequest{MergeBatches: true, Batch: item})
+	if err != nil || len(g.GetCards()) != 2 || g.GetCards()[1].GetCurrent().GetJobs().GetTotal() != 1 {
+		t.Errorf("the item's graph is %v, %v", g, err)
 	}
 }

@@ -29,7 +29,7 @@ func (v *Views) withoutReplacedNodes(ctx context.Context, id uid.Workflow, mergi
 		return nil
 	}
 	keep := func(cs *cardSet) {
-		cs.hasCalls, cs.repairedVersion = all.hasCalls, version
+		cs.nodeCount, cs.hasCalls, cs.repairedVersion = all.nodeCount, all.hasCalls, version
 		v.repairedCardCache.put(id, merging, cs)
 	}
 	if cs := cached(); cs != nil {

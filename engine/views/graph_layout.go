@@ -118,12 +118,18 @@ func (g *layoutGraph) drawAdditions(additions []db.AdditionsRow) {
 		if a.AtOnce {
 			on = dag.Always
 		}
+		ofAddersKind := 0
+		for _, kind := range g.kindIndexes[a.FirstNode : a.FirstNode+a.Nodes] {
+			if kind == g.kindIndexes[adder] {
+				ofAddersKind++
+			}
+		}
 		for node := dag.ID(a.FirstNode); node < dag.ID(a.FirstNode+a.Nodes); node++ {
 			if hasLine[node] || g.batches[node] != g.batches[adder] {
 				continue
 			}
 			lines := []dag.Edge{{Parent: adder, Child: node, On: on}}
-			if g.isNextPage(node, adder) && !hasParent[node] {
+			if g.isNextPage(node, adder, ofAddersKind) && !hasParent[node] {
 				lines = withNodeReplaced(linesOf[adder], adder, node)
 				if g.names[node] == "" {
 					g.names[node] = g.names[adder]
@@ -137,10 +143,10 @@ func (g *layoutGraph) drawAdditions(additions []db.AdditionsRow) {
 	}
 }
 
-// isNextPage reports whether an added job continues the work of the job that added it. A job with a name of its own is
-// another step, unless it is a producer.
-func (g *layoutGraph) isNextPage(node, adder dag.ID) bool {
-	return g.kindIndexes[node] == g.kindIndexes[adder] && (g.isProducer[node] || g.names[node] == "")
+// isNextPage reports whether an added job continues the work of the job that added it. Unless it is a producer, it must have
+// no name, which would make it another step. It must also be the only added job of that kind, unlike a crawler's links.
+func (g *layoutGraph) isNextPage(node, adder dag.ID, addedOfKind int) bool {
+	return g.kindIndexes[node] == g.kindIndexes[adder] && (g.isProducer[node] || (g.names[node] == "" && addedOfKind == 1))
 }
 
 // withNodeReplaced returns a copy of some edges, each of which has old at one end.

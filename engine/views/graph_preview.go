@@ -14,7 +14,7 @@ import (
 
 // PlannedCards counts the jobs of a planned repair by the cards that Graph returns for the same options.
 func (v *Views) PlannedCards(ctx context.Context, preview *model.Preview, req *heddlev1.OperationServicePlanRequest) ([]*heddlev1.PlannedCard, error) {
-	shown, err := v.loadCards(ctx, preview.Run, &heddlev1.GraphRequest{MaxCards: req.GetMaxCards(), HideReplaced: true, MergeBatches: req.GetMergeBatches()})
+	shown, err := v.loadShownCards(ctx, preview.Run, &heddlev1.GraphRequest{MaxCards: req.GetMaxCards(), HideReplaced: true, MergeBatches: req.GetMergeBatches()})
 	if err != nil {
 		return nil, err
 	}
