@@ -98,7 +98,7 @@ export function harmlessClass(job: Job): "harmless" | undefined {
 function tagsOf(job: Job): [tag: string, title: string][] {
   const all: [boolean | undefined, string, string][] = [
     [job.resolved && job.state === "STATE_FAILED" && !job.mark, "resolved", "Somebody has resolved this failure, so bulk retries skip it"],
-    [job.tolerated && !job.resolved, "tolerated", "A batch around it is within its tolerance, so the run continues"],
+    [job.tolerated && !job.resolved, "tolerated", "A batch around it is within its tolerance"],
     [job.producer, "producer", "It adds the members of its batch, and its failure is never tolerated"],
     [job.stopped, "stopped by its batch", "Its batch failed fast. This job resumes when the batch's failed jobs are retried"],
     [job.replaced, "replaced", "This job no longer counts, because the job that added it was rerun"],

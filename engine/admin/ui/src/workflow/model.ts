@@ -92,21 +92,22 @@ export function useModel(id: string): Model {
     return { scene: { graph, statuses: withTolerance(graph, statuses) }, told: reported };
   }, [answer]);
 
-  // The live counts replace those that came with the graph.
+  // The live counts replace those that came with the graph. In another version of it, an index may mean another card.
+  const version = live?.graphVersion;
+  const isOtherVersion = Boolean(version && answer?.version && version !== answer.version);
   const applied = useRef(new Map<number, CardCounts>());
   useEffect(() => applied.current.clear(), [scene]);
   useEffect(() => {
-    if (!scene || !live) return;
+    if (!scene || !live || isOtherVersion) return;
     for (const [group, counts] of live.cards) {
       const card = scene.graph.cards[group];
       if (!card || applied.current.get(group) === counts) continue;
       applied.current.set(group, counts);
       reported[group]!.value = timedStatusOf(card, counts);
     }
-  }, [scene, live?.cards]);
+  }, [scene, live?.cards, isOtherVersion]);
 
   // The cards have changed. With an older engine, the version is the last node that is on a card.
-  const version = live?.graphVersion;
   const knownVersion = answer?.version ?? scene?.graph.cards.reduce((most, c) => Math.max(most, c.last), 0);
   useEffect(() => {
     if (scene && version && version !== knownVersion) read.reload();
