@@ -39,8 +39,8 @@ type exception struct {
 	form idForm
 	// mayBeTitle is set for a line that may as well be a title, a header or a comment.
 	mayBeTitle bool
-	// hasRemark is set if the end of the text was taken for a comment or a date.
-	hasRemark bool
+	// shortID is the Identity without the end of the text, if that was taken for a remark.
+	shortID string
 	// foundExactly and foundLoosely say how rows have matched it.
 	foundExactly, foundLoosely bool
 }
@@ -62,6 +62,8 @@ type exceptFile struct {
 	loose     map[digest][]*exception // without comments, dates and leading zeros
 	forms     idForm                  // of ids
 	mentions  mentions
+	// hasLoneIDs is set if a table has lines with only an ID. They count even if its header names another column.
+	hasLoneIDs bool
 	// unfinished has the lines that are, or were, at the end of the file without a line break.
 	unfinished []unfinishedLine
 	// isOfSeries is set for the except of a series. Its list may lack rows, and its ids 42 and 042 are one.
@@ -81,8 +83,8 @@ func (f *exceptFile) find(identity string) bool {
 	f.comparedForms |= formOf(identity)
 	exact := f.exact[digestOf(identity)]
 	if exact != nil {
-		if exact.hasRemark && !f.isOfSeries && identity == Identity(exact.text) {
-			f.wholeIDs, exact.hasRemark = append(f.wholeIDs, identity), false
+		if exact.shortID != "" && identity != exact.shortID && !f.isOfSeries {
+			f.wholeIDs, exact.shortID = append(f.wholeIDs, identity), ""
 		}
 		exact.foundExactly = true
 	}
@@ -100,9 +102,9 @@ func (f *exceptFile) find(identity string) bool {
 func (f *exceptFile) match(row tableRow, id string, recipients []string) (why string) {
 	f.listHasRows = true
 	hasAddresses := f.forms&addressForm != 0
-	if f.column != "" && !hasAddresses {
+	if f.column != "" && !hasAddresses && !f.hasLoneIDs {
 		f.idIsListed = f.idIsListed || f.exact[digestOf(id)] != nil || f.isOfSeries && f.loose[digestOf(cmp.Or(plainNumber(id), id))] != nil
-	} else if id != "" && (f.column == "" || IsAddress(id)) && f.find(id) {
+	} else if id != "" && (f.column == "" || f.hasLoneIDs || IsAddress(id)) && f.find(id) {
 		why = "the id " + listedInExcept
 	}
 	var columns []string

@@ -96,11 +96,55 @@ func TestAColumnNameInACommentIsNotAHeader(t *testing.T) {
 		{"no", "41 # by phone, email\n42 # by phone, letter\n", "excluded excluded sent"},
 		{"no", "41\n42 # phone,email\n", "excluded excluded sent"},
 		{"no", "# asked by phone, email\n41\n42", "excluded excluded sent"},
+		{"no", "# Sources: web,email,phone\n41\n42\n", "excluded excluded sent"},
+		{"no", "#Sources: web|email|phone\n# Owners: Bo|Kim|Li\n41\n42\n", "excluded excluded sent"},
+		{"no", "41\n42\n# Sources: web;email;phone\n", "excluded excluded sent"},
+		{"no", "# Sources: web, email\n41\n42 # Bo, cat@example.com\n", "excluded excluded sent"},
+		{"no", "41 # paid\n# by date,no\n# week,7\n42\n", "excluded excluded sent"},
+		{"no", "# sorted by date, no\n41, 2027-01-12\n42\n", "excluded excluded sent"},
+		{"email", "# Sources: web,email,phone\nzed@example.com\ncat@example.com, 2027-01-01\n", "excluded excluded sent"},
+		{"email", "# Sources: web, email\nzed@example.com, cat@example.com\n", "excluded excluded sent"},
+		{"no", "Order #, no, email\n1, 41, accounts@example.com\n", "excluded sent sent"},
+		{"no", "Order #; email; no\n1; accounts@example.com; 41\n", "excluded sent sent"},
+		{"no", "Order #,no,Amount\n", "sent sent sent"},
 		{"email", "zed@example.com,email\ncat@example.com,phone\n", "excluded excluded sent"},
 		{"email", "Order #, Email, Invited by\n1, zed@example.com, cat@example.com\n", "excluded held sent"},
 	} {
 		if got := newTwoJudges(t, c.id).judge(c.except); got != c.want {
 			t.Errorf("id %s, %q: %s, want %s", c.id, c.except, got, c.want)
+		}
+	}
+}
+
+func TestAnIDOnItsOwnLineCountsInEveryTable(t *testing.T) {
+	t.Parallel()
+	judges := newTwoJudges(t, "no")
+	for _, table := range []string{
+		"Order #,no,email\n1,41,zed@example.com\n", "Order,no,email\n43,,\n1,41,zed@example.com\n", "Time,Email\n1,zed@example.com\n",
+		"Order;no\r\n1;41\r\n", "Order #,no,email\n41\n", "Time,Email\n41\n", "Email,Order #\nzed@example.com,1\n",
+	} {
+		for _, line := range []string{"42\n", "042\r\n", "42 # paid, late\n", "42, 2027-01-12\n", "42 (paid, late)\n", "42 - paid, late\n", "42\nEnd of report\n", "cat@example.com # phoned\n"} {
+			if got := judges.judge(table + line); got != "excluded excluded sent" {
+				t.Errorf("%q: %s", table+line, got)
+			}
+		}
+	}
+}
+
+func TestWhereAnIDEndsAndItsRemarkBegins(t *testing.T) {
+	t.Parallel()
+	judges := newTwoJudgesOf(t, "no", "no,email,consent\nAcme,zed@example.com,yes\nAcme (UK),cat@example.com,yes\nA-2,ann@example.com,yes\n")
+	for except, want := range map[string]string{
+		"no\nAcme (UK) # paid\n":         "sent excluded sent",
+		"no\nAcme (UK) 2027-01-12\n":     "sent excluded sent",
+		"no\nAcme (UK) # paid\nAcme\n":   "excluded excluded sent",
+		"no\nAcme (UK)\nAcme # paid\n":   "excluded excluded sent",
+		"no\nAcme (paid) # by phone\n":   "excluded sent sent",
+		"Acme (phone, no)\nA-2 (a, b)\n": "excluded sent excluded",
+		"Acme\nA-2 # phone,email\n":      "excluded sent excluded",
+	} {
+		if got := judges.judge(except); got != want {
+			t.Errorf("%q: %s, want %s", except, got, want)
 		}
 	}
 }

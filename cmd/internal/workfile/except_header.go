@@ -1,43 +1,84 @@
 package workfile
 
 import (
+	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 )
 
-// namedCell returns the position of the first cell that names the ID column or an address column. It returns -1 if there
+var (
+	// wordsOfRemark is in a cell such as "42 # by phone", "42 (by phone" or "# of orders", but not in "Order #" or "Time (UTC)".
+	wordsOfRemark = regexp.MustCompile(`(^|\s)(#|//)\s*\pL|\s\([^)]*$`)
+	// idWithDigit is an ID that is unlikely to be a part of a comment.
+	idWithDigit = regexp.MustCompile(`^[^\s@]*\d[^\s@]*$`)
+	// loneEntry is a line with one cell, which a remark may follow.
+	loneEntry = regexp.MustCompile(`^([^,;\t|"]+?)( +#[\s\pL].*| +\([^)]*\)| +- [^@\d]*|[\s,;]+` + datePattern + `)?$`)
+)
+
+// namedCell returns the position of the cell that names the ID column or else an address column. It returns -1 if there
 // is none, or if the line cannot be the header of a table with several columns.
 func (r *exceptReader) namedCell(line string) int {
 	if !strings.ContainsAny(line, ",;\t|") || addressInLine.MatchString(line) {
 		return -1
 	}
-	return slices.IndexFunc(betweenCells.Split(line, -1), func(cell string) bool {
-		cell = trimCell(cell)
-		return fold(cell) == fold(r.each.ID) || columnAt(r.addressColumns, cell) >= 0 || isAddressColumn(cell)
-	})
-}
-
-// headerSearch finds a table's header among the lines of a suppression list. A header comes before every guess about a
-// line, because a name such as "Order #" or "Time (UTC)" looks like an ID with a comment.
-type headerSearch struct {
-	// doubtfulCell is the named cell of a line that may also be prose, such as "42 # by phone, email", or 0. That line is a
-	// header only if a later line has an address in the same cell.
-	doubtfulCell int
-}
-
-// isFoundAt takes the next line and its namedCell, and reports whether the text has turned out to be a table.
-func (s *headerSearch) isFoundAt(line string, named int) bool {
-	if named < 0 && s.doubtfulCell == 0 {
-		return false
-	}
 	cells := betweenCells.Split(line, -1)
-	if named < 0 {
-		return s.doubtfulCell < len(cells) && IsAddress(trimCell(cells[s.doubtfulCell]))
+	if at := slices.IndexFunc(cells, func(cell string) bool { return fold(trimCell(cell)) == fold(r.each.ID) }); at >= 0 {
+		return at
 	}
-	beginsWithNumber := PlainNumber(remark.ReplaceAllString(line, "")) != ""
-	if named > 0 && (beginsWithNumber || strings.HasPrefix(cells[named], " ")) {
-		s.doubtfulCell = named
-		return false
+	return slices.IndexFunc(cells, r.namesAddresses)
+}
+
+func (r *exceptReader) namesAddresses(cell string) bool {
+	return columnAt(r.addressColumns, trimCell(cell)) >= 0 || isAddressColumn(trimCell(cell))
+}
+
+// isHeader reports whether a line is a table's header, although a first name such as "Order #" or "Time (UTC)" makes it look
+// like an ID with a remark. A remark may name a column too, so the text below has to have a row for that header.
+func (r *exceptReader) isHeader(line, below string) bool {
+	at := r.namedCell(line)
+	if at <= 0 {
+		return at == 0
 	}
-	return true
+	names, delimiter := betweenCells.Split(line, -1), betweenCells.FindString(line)
+	if r.namesAddresses(names[0]) {
+		return true
+	}
+	isForAddresses := r.namesAddresses(names[at])
+	if wordsOfRemark.MatchString(names[0]) || strings.ContainsFunc(remark.ReplaceAllString(names[0], ""), unicode.IsDigit) {
+		// This is more likely a comment or an entry. Addresses are found without a header too.
+		next, _, _ := strings.Cut(strings.TrimSpace(below), "\n")
+		cells := strings.Split(next, delimiter)
+		isEntry := func(x *exception) bool { return x.form&(numberForm|addressForm) != 0 }
+		if isForAddresses || len(cells) != len(names) || slices.ContainsFunc(r.ids, isEntry) {
+			return false
+		}
+		return idWithDigit.MatchString(trimCell(cells[at])) && !remark.MatchString(" "+trimCell(cells[at]))
+	}
+	for row := range strings.Lines(below) {
+		cells := strings.Split(row, delimiter)
+		isRow := len(cells) > at && !wordsOfRemark.MatchString(cells[0]) && !addressInLine.MatchString(cells[0])
+		if isRow && (!isForAddresses || strings.Contains(row, "@")) {
+			return true
+		}
+	}
+	return false
+}
+
+// addLoneEntry adds the ID or address of a table's line that has nothing else, as when it was appended by hand. cell is the one
+// that is compared with the recipient list.
+func (r *exceptReader) addLoneEntry(line, cell string, number int) {
+	line = trimCell(line)
+	if cell != "" && strings.HasPrefix(line, cell) && (r.column == "" || strings.Contains(cell, "@")) { // It is in the right column.
+		return
+	}
+	found := loneEntry.FindStringSubmatch(line)
+	switch {
+	case found == nil:
+	case IsAddress(Identity(found[1])):
+		r.add(found[1], number, false)
+	case !strings.Contains(found[1], "@") && !r.namesAddresses(r.each.ID):
+		r.add(found[1], number, true) // It may be a footer.
+		r.hasLoneIDs = true
+	}
 }
