@@ -8,6 +8,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	"github.com/heddle-io/heddle/internal/campaign/series"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
@@ -168,6 +169,7 @@ func TestEditsOfASeries(t *testing.T) {
 		o.want(o.heddle("", "retry", "tag:series/again", "--dry-run"), exitDone, "would retry 3 jobs")
 		o.want(o.heddle("", "retry", "tag:series/again", "kind:smtp", "--dry-run"), exitDone, "would retry 3 jobs")
 		o.want(o.heddle("", "dismiss", "tag:series/again", "--dry-run"), exitDone, "would dismiss 3 jobs")
+		o.want(o.heddle("", "list", "tag:series/again", "kind:"+placeholder.RunKind), exitDone, "again.yaml")
 		o.write("again-left.csv", people("left", "gone2"))
 		for i, address := range []string{"left", "new", "back"} { // Both the new address and the old one count.
 			o.want(o.heddle("", "retry", jobs[i], "--set", "email="+address+"@example.com"), exitDone)
