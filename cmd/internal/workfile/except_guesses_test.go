@@ -106,6 +106,10 @@ func TestAColumnNameInACommentIsNotAHeader(t *testing.T) {
 		{"email", "# Sources: web, email\nzed@example.com, cat@example.com\n", "excluded excluded sent"},
 		{"no", "Order #, no, email\n1, 41, accounts@example.com\n", "excluded sent sent"},
 		{"no", "Order #; email; no\n1; accounts@example.com; 41\n", "excluded sent sent"},
+		{"no", "Email (billing),no,Amount\naccounts@example.com,41,10\n", "excluded sent sent"},
+		{"no", "# of orders,Name,no,email\n1,\"Berg, Kim\",41,accounts@example.com\n", "excluded sent sent"},
+		{"email", "# of orders,Email,Invited by\n1,zed@example.com,cat@example.com\n", "excluded held sent"},
+		{"no", "Order,no,Date\n1,41,2027-01-11\n42,,2027-01-12\n", "excluded sent sent"},
 		{"no", "Order #,no,Amount\n", "sent sent sent"},
 		{"email", "zed@example.com,email\ncat@example.com,phone\n", "excluded excluded sent"},
 		{"email", "Order #, Email, Invited by\n1, zed@example.com, cat@example.com\n", "excluded held sent"},
@@ -120,13 +124,26 @@ func TestAnIDOnItsOwnLineCountsInEveryTable(t *testing.T) {
 	t.Parallel()
 	judges := newTwoJudges(t, "no")
 	for _, table := range []string{
-		"Order #,no,email\n1,41,zed@example.com\n", "Order,no,email\n43,,\n1,41,zed@example.com\n", "Time,Email\n1,zed@example.com\n",
+		"Order #,no,email\n1,41,zed@example.com\n", "Order,no,email\n43,,x\n1,41,zed@example.com\n", "Time,Email\n1,zed@example.com\n",
 		"Order;no\r\n1;41\r\n", "Order #,no,email\n41\n", "Time,Email\n41\n", "Email,Order #\nzed@example.com,1\n",
 	} {
-		for _, line := range []string{"42\n", "042\r\n", "42 # paid, late\n", "42, 2027-01-12\n", "42 (paid, late)\n", "42 - paid, late\n", "42\nEnd of report\n", "cat@example.com # phoned\n"} {
+		for _, line := range []string{"42\n", "042\r\n", "42 # paid, late\n", "42, 2027-01-12\n", "42,2027-01-12T10:00Z\n", "42 (paid, late)\n", "42 - paid, late\n", "42\nEnd of report\n", "cat@example.com # phoned\n"} {
 			if got := judges.judge(table + line); got != "excluded excluded sent" {
 				t.Errorf("%q: %s", table+line, got)
 			}
+		}
+	}
+}
+
+func TestAnIDThatASpreadsheetHasPaddedHoldsItsRow(t *testing.T) {
+	t.Parallel()
+	judges := newTwoJudges(t, "no")
+	for _, table := range []string{
+		"Order #,no,email\n1,41,zed@example.com\n42,,\n", "Order;no\r\n1;41\r\n42;\r\n", "Time,Email\n1,zed@example.com\n42,\n",
+		`"Order","no"` + "\n" + `"1","41"` + "\n" + `"42",""` + "\n",
+	} {
+		if got := judges.judge(table); got != "excluded held sent" {
+			t.Errorf("%q: %s", table, got)
 		}
 	}
 }

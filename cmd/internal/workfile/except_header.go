@@ -13,7 +13,8 @@ var (
 	// idWithDigit is an ID that is unlikely to be a part of a comment.
 	idWithDigit = regexp.MustCompile(`^[^\s@]*\d[^\s@]*$`)
 	// loneEntry is a line with one cell, which a remark may follow.
-	loneEntry = regexp.MustCompile(`^([^,;\t|"]+?)( +#[\s\pL].*| +\([^)]*\)| +- [^@\d]*|[\s,;]+` + datePattern + `)?$`)
+	loneEntry  = regexp.MustCompile(`^([^,;\t|"]+?)( +#[\s\pL].*| +\([^)]*\)| +- [^@\d]*|(?:\s+|[,;] *)` + datePattern + `(?:[ T][\d:.+Z-]+)?)?$`)
+	quotedText = regexp.MustCompile(`"[^"]*"`)
 )
 
 // namedCell returns the position of the cell that names the ID column or else an address column. It returns -1 if there
@@ -46,19 +47,23 @@ func (r *exceptReader) isHeader(line, below string) bool {
 	}
 	isForAddresses := r.namesAddresses(names[at])
 	if wordsOfRemark.MatchString(names[0]) || strings.ContainsFunc(remark.ReplaceAllString(names[0], ""), unicode.IsDigit) {
-		// This is more likely a comment or an entry. Addresses are found without a header too.
+		// This is more likely a comment or an entry, so the next line has to be clearly a row.
 		next, _, _ := strings.Cut(strings.TrimSpace(below), "\n")
-		cells := strings.Split(next, delimiter)
+		cells := strings.Split(quotedText.ReplaceAllStringFunc(next, func(cell string) string { return betweenCells.ReplaceAllString(cell, " ") }), delimiter)
 		isEntry := func(x *exception) bool { return x.form&(numberForm|addressForm) != 0 }
-		if isForAddresses || len(cells) != len(names) || slices.ContainsFunc(r.ids, isEntry) {
+		if len(cells) != len(names) || slices.ContainsFunc(r.ids, isEntry) {
 			return false
 		}
-		return idWithDigit.MatchString(trimCell(cells[at])) && !remark.MatchString(" "+trimCell(cells[at]))
+		hasAddressCell := slices.ContainsFunc(cells[1:], func(cell string) bool { return IsAddress(trimCell(cell)) })
+		if hasAddressCell && !wordsOfRemark.MatchString(cells[0]) && !addressInLine.MatchString(cells[0]) {
+			return true
+		}
+		return !isForAddresses && idWithDigit.MatchString(trimCell(cells[at])) && !remark.MatchString(" "+trimCell(cells[at]))
 	}
 	for row := range strings.Lines(below) {
 		cells := strings.Split(row, delimiter)
-		isRow := len(cells) > at && !wordsOfRemark.MatchString(cells[0]) && !addressInLine.MatchString(cells[0])
-		if isRow && (!isForAddresses || strings.Contains(row, "@")) {
+		isRow := len(cells) > at && !wordsOfRemark.MatchString(cells[0])
+		if isRow && (!isForAddresses || (strings.Contains(row, "@") && !addressInLine.MatchString(cells[0]))) {
 			return true
 		}
 	}
