@@ -356,8 +356,7 @@ func (p *Pages) Watch(ctx context.Context, view *heddlev1.View, send func(*heddl
 			return ctx.Err()
 		case <-touched:
 			since = time.Now()
-		case <-ended: // this repeats for as long as a finished run is watched
-			since = time.Now()
+		case <-ended: // this repeats for as long as a finished run is watched, and comes with a touch
 			if sight.GetWorkflow().GetWorkflow().GetFinishedAt() == nil {
 				p.sharedWorkflowOf(id, view).reading.ShortenRest()
 			}

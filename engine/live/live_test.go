@@ -192,10 +192,6 @@ func TestWatchersShareReads(t *testing.T) {
 	})
 }
 
-// Who comes back with a cursor gets what changed since; with one that this hub does
-// not know, everything.
-// Jobs that have just succeeded are counted before the statistics have them, and
-// once when they do.
 func TestAnEndOrACommandShortensTheRestAfterASlowRead(t *testing.T) {
 	for name, c := range map[string]struct {
 		event     func(*fakePage, *Pages)
@@ -223,6 +219,8 @@ func TestAnEndOrACommandShortensTheRestAfterASlowRead(t *testing.T) {
 	}
 }
 
+// Jobs that have just succeeded are counted before the statistics have them, and
+// once when they do.
 func TestSuccessesAreCountedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, h := newFakePage(t)
@@ -244,6 +242,8 @@ func TestSuccessesAreCountedAtOnce(t *testing.T) {
 	})
 }
 
+// Who comes back with a cursor gets what changed since; with one that this hub does
+// not know, everything.
 func TestLookBehindACursor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, h := newFakePage(t)

@@ -72,6 +72,9 @@ function withTolerance(graph: Graph, statuses: readonly ReadonlySignal<CardStatu
   });
 }
 
+/** How soon a changed graph is read again after an error. Its counts are frozen until then. */
+const GRAPH_RETRY_MS = 3000;
+
 export function useModel(id: string): Model {
   useView({ workflowId: id, ...CARD_OPTIONS });
   const live = workflowLive.value?.id === id ? workflowLive.value : undefined;
@@ -112,6 +115,11 @@ export function useModel(id: string): Model {
   useEffect(() => {
     if (scene && version && version !== knownVersion) read.reload();
   }, [version, scene === undefined]);
+  useEffect(() => {
+    if (!isOtherVersion || !read.error) return undefined;
+    const timer = window.setTimeout(read.reload, GRAPH_RETRY_MS);
+    return () => window.clearTimeout(timer);
+  }, [isOtherVersion, read.error]);
 
   const stored = live?.workflow ?? (workflowRead.stale ? undefined : workflowRead.data?.workflow);
   const whole = stored && { ...stored, jobs: jobsOf(stored) };
