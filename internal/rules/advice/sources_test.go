@@ -14,7 +14,6 @@ var retrySources = map[string]string{
 	"cmd/heddle/show_reasons.go":      "it offers to finish skipped work or a cleanup, not to repeat what was compensated",
 	"cmd/heddle/out_of_date.go":       "it offers to restart a flow whose batch was repaired",
 	"cmd/heddle/job_retry.go":         "the examples in the help",
-	"cmd/heddle/job_bulk.go":          "the user has asked for a retry",
 	"cmd/heddle/job_retry_files.go":   "the user has asked for a retry",
 	"engine/store/flow_rewind.go":     "the user has asked for a retry",
 	"internal/flow/repair.go":         "the user has asked for a retry",
