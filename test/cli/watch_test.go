@@ -99,6 +99,6 @@ func TestWatch(t *testing.T) {
 		if got := <-code; got != exitInterrupted || !strings.Contains(all.String(), "the work continues") {
 			t.Errorf("exit code %d:\n%s", got, all)
 		}
-		wantSaid(t, at, "show "+id, exitDone, "state     waiting")
+		wantSaid(t, at, "show "+id, exitDone, "state     on hold")
 	})
 }
