@@ -52,6 +52,8 @@ var waitsOfWork = map[string]string{
 
 	"upstream": passes + ", with its blocker, which has its own reason", "stopping": passes, "condition": intended, "obsolete": intended,
 	"compensation": passes + ", with its blocker, which has its own reason",
+	"trial":        passes + ", with the jobs on trial, which have their own reasons",
+	"updating":     passes,
 
 	"jobs.run_at": passes, "jobs.expires_at": passes, "jobs.deadline_at": passes, "finished_jobs.run_at": passes,
 	"run_waits.due_at": passes, "schedules.due_at": passes, "timely_runs.start_by": passes, "closings.until": passes,
