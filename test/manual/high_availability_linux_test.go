@@ -15,11 +15,12 @@ import (
 	"github.com/heddle-io/heddle/test/internal/tutorial"
 )
 
-// The guide has two set-ups, and the same exercises for both. Its upgrade restarts the same program.
+// The guide has two set-ups, and the same exercises for both. The recovery from a lost quorum continues with the guide's cluster.
 func TestHighAvailabilityGuide(t *testing.T) {
 	t.Parallel()
 	const oneMachine, threeMachines = "Three nodes on one machine", "Three nodes on three machines"
-	page := read(t, "operations/high-availability.md")
+	guide := withoutSection(t, read(t, "operations/high-availability.md"), "Connect your own programs") // TestCodeCompiles checks it
+	page := guide + read(t, "operations/lost-quorum.md")
 
 	t.Run("one machine", func(t *testing.T) {
 		t.Parallel()

@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// Released programs cite sections of OPERATIONS.md in their messages, and people link to them. Each section that moved
-// therefore keeps a table row with its name, its anchor and a link. TestLinksLeadSomewhere checks the link's target.
+// Released programs cite sections of OPERATIONS.md by name. Each of those sections has moved, and therefore
+// keeps a table row with its name, its anchor and a link. TestLinksLeadSomewhere checks the link's target.
 func TestOperationsKeepsCitedSections(t *testing.T) {
 	found := sections(read(t, "../OPERATIONS.md"))
 	for _, anchor := range []string{"running-heddle", "the-shortest-way-to-production", "sizing"} {
@@ -19,40 +19,15 @@ func TestOperationsKeepsCitedSections(t *testing.T) {
 		}
 	}
 	for anchor, target := range map[string]string{
-		"a-copy-for-staging":           "docs/operations/backups.md#a-copy-for-staging",
-		"access":                       "docs/operations/access.md",
-		"amazon-aurora":                "docs/operations/postgres.md#amazon-aurora",
-		"backups":                      "docs/operations/backups.md",
-		"being-told":                   "docs/operations/monitoring.md#notifications",
-		"certificates":                 "docs/operations/access.md#certificates",
-		"configured-clusters":          "docs/operations/engines.md#raft-clusters",
-		"connections":                  "docs/operations/postgres.md#connections",
-		"databases-that-sleep":         "docs/operations/postgres.md#serverless-postgres",
-		"engines-that-find-each-other": "docs/operations/engines.md#discovery-mode",
-		"going-back":                   "docs/operations/upgrades.md#going-back",
-		"health-and-metrics":           "docs/operations/monitoring.md",
-		"logical-replication":          "docs/operations/postgres.md#logical-replication",
-		"on-kubernetes":                "docs/operations/engines.md#on-kubernetes",
-		"passwords-that-change":        "docs/operations/postgres.md#password-rotation",
-		"poolers-and-proxies":          "docs/operations/postgres.md#poolers-and-proxies",
-		"postgres":                     "docs/operations/postgres.md",
-		"proxies":                      "docs/operations/access.md#proxies",
-		"replication-of-postgres":      "docs/operations/postgres.md#replication",
-		"restrictions":                 "docs/operations/access.md#restrictions",
-		"roles":                        "docs/operations/postgres.md#roles",
-		"roles-1":                      "docs/operations/access.md#roles",
-		"running-an-engine":            "docs/operations/engines.md",
-		"stopping-workers":             "docs/operations/engines.md#stopping-workers",
-		"symptoms-causes-and-cures":    "docs/operations/troubleshooting.md",
-		"tokens":                       "docs/operations/access.md#tokens",
-		"upgrades":                     "docs/operations/upgrades.md",
-		"what-may-have-happened-twice": "docs/operations/backups.md#what-may-have-happened-twice",
+		"being-told": "docs/operations/monitoring.md#notifications", // the doc comment of ProblemJob in 0.4.0
+		"going-back": "docs/operations/upgrades.md#going-back",      // migration 35
+		"postgres":   "docs/operations/postgres.md",                 // the advice for SQLSTATE 42501
 	} {
 		if !strings.Contains(found[anchor], "]("+target+")") {
 			t.Errorf("OPERATIONS.md#%s does not lead to %s", anchor, target)
 		}
 		name, _, _ := strings.Cut(found[anchor], " |")
-		if anchorOf(name) != strings.TrimSuffix(anchor, "-1") { // two sections are named "Roles"
+		if anchorOf(name) != anchor {
 			t.Errorf("OPERATIONS.md#%s is named %q; keep the name that messages cite", anchor, name)
 		}
 	}
