@@ -19,5 +19,6 @@
 // A rejection whose meaning is unclear holds at most one campaign: the emails of one kind and sender in one run or
 // series. Single jobs of one kind and sender count as one campaign.
 //
-// The guide docs/campaigns.md shows a whole campaign, and cmd/worker/README.md has the rules for rejected emails.
+// The guide docs/campaigns.md shows a whole campaign, and docs/campaign-reference.md shows how to test and repair it.
+// cmd/worker/README.md has the rules for rejected emails and quotas.
 package sdkmail

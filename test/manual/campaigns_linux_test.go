@@ -23,7 +23,10 @@ import (
 	"github.com/heddle-io/heddle/test/harness"
 )
 
-var sqlBlock = regexp.MustCompile("(?ms)^```sql\n(.*?)^```$")
+var (
+	sqlBlock    = regexp.MustCompile("(?ms)^```sql\n(.*?)^```$")
+	psqlCommand = regexp.MustCompile(`(?m)^psql .* -c "([^"]+)"`)
+)
 
 // buildGuideProgram copies the campaign guide's blocks into one file, as its reader does, and returns the built program.
 func buildGuideProgram(t *testing.T) string {
@@ -95,6 +98,41 @@ func (s *guideShop) terminate(worker *exec.Cmd) {
 	s.t.Helper()
 	if err := worker.Process.Signal(syscall.SIGTERM); err != nil {
 		s.t.Fatal(err)
+	}
+}
+
+// The guide's trial sends through the built-in worker, which heddle dev connects to its own mail server.
+func TestCampaignGuideTrial(t *testing.T) {
+	t.Parallel()
+	rounds.Usual(t)
+	inbox := mailtest.ServeInbox(t)
+	s := newGuideShop(t, "dev")
+	statements := psqlCommand.FindAllStringSubmatch(read(t, "campaigns.md"), 2)
+	addCustomers, buyAndUnsubscribe := statements[0][1], statements[1][1]
+	builtIn := s.start("heddle worker run --smtp-security none --smtp-from heddle@example.com --smtp-addr " + inbox.Addr)
+	worker := s.start("shop work")
+
+	s.sql(addCustomers)
+	s.run("heddle limit set smtp/shop --running 5 --rate 10/1s", "shop start spring", "heddle watch spring/offers --timeout 2m")
+	s.sql(buyAndUnsubscribe)
+	s.run("heddle trigger spring/wait", "heddle watch spring --timeout 2m")
+	for _, w := range []*exec.Cmd{worker, builtIn} {
+		s.terminate(w)
+		if err := w.Wait(); err != nil {
+			t.Error(err)
+		}
+	}
+
+	var got []string
+	for _, raw := range inbox.Mails {
+		m := mailtest.Read(t, raw)
+		name, _, _ := strings.Cut(strings.TrimPrefix(m.Get("To"), "<"), "@")
+		got = append(got, m.Subject+" to "+name)
+	}
+	slices.Sort(got)
+	want := []string{"Campaign report: spring to team", "Last chance to cat", "Spring sale to ann", "Spring sale to bob", "Spring sale to cat"}
+	if !slices.Equal(got, want) {
+		t.Errorf("the inbox has %q, want %q", got, want)
 	}
 }
 
