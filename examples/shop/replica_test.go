@@ -31,14 +31,14 @@ const (
 
 func TestManualShowsTheSameShutdown(t *testing.T) {
 	source, sourceErr := os.ReadFile("web.go")
-	manual, manualErr := os.ReadFile("../../docs/workers.md")
+	manual, manualErr := os.ReadFile("../../docs/embedding.md")
 	if err := errors.Join(sourceErr, manualErr); err != nil {
 		t.Fatal(err)
 	}
 	_, function, found := strings.Cut(string(manual), "\nfunc serve(")
 	function, _, _ = strings.Cut(function, "```")
 	if !found || !strings.Contains(string(source), function) {
-		t.Error("the function serve differs between web.go and docs/workers.md")
+		t.Error("the function serve differs between web.go and docs/embedding.md")
 	}
 }
 

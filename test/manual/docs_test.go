@@ -75,7 +75,11 @@ func TestCodeCompiles(t *testing.T) {
 				}
 			}}
 			byPackage := map[string][]*ast.File{}
-			for _, source := range append(granted(t, page), blocks(t, page)...) {
+			sources := append(granted(t, page), blocks(t, page)...)
+			if page == "testing.md" {
+				sources = billingWithTests(t)
+			}
+			for _, source := range sources {
 				file, err := parser.ParseFile(fset, "", source, 0)
 				if err != nil {
 					t.Fatal(err)
@@ -89,9 +93,9 @@ func TestCodeCompiles(t *testing.T) {
 	}
 }
 
-func TestTestsOfTheTestingPagePass(t *testing.T) {
+func TestTestsOfTheFlowTestingPagePass(t *testing.T) {
 	t.Parallel()
-	runTests(t, blocks(t, "testing.md"))
+	runTests(t, blocks(t, "testing-flows.md"))
 }
 
 func TestRecipesWork(t *testing.T) {

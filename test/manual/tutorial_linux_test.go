@@ -34,15 +34,14 @@ func TestTutorials(t *testing.T) {
 		t.Parallel()
 		// This comes first, because the first run of go vet takes long, and the commands of a tutorial have a time limit.
 		checkRecipesWith(t, harness.Program(t, "flowcheck"))
-		checkout, err := filepath.Abs("..")
-		if err != nil {
-			t.Fatal(err)
-		}
-		reader := tutorial.NewReader(t, bin, moduleDir(t))
+		reader := goReader(t, bin, "tutorial")
 		reader.Setenv("DATABASE_URL=" + enginetest.Database(t))
-		reader.Setenv("CHECKOUT="+checkout, "GOWORK=off", "GOSUMDB=off")
-		reader.Setenv("GOFLAGS=" + os.Getenv("GOFLAGS") + " -gcflags=-N -ldflags=-s") // the program is built five times
 		reader.Follow(read(t, "tutorial.md"))
+	})
+
+	t.Run("batches", func(t *testing.T) {
+		t.Parallel()
+		goReader(t, bin, "batches").Follow(read(t, "workflows.md"))
 	})
 
 	t.Run("campaign", func(t *testing.T) {
@@ -86,10 +85,23 @@ func checkRecipesWith(t *testing.T, flowcheck string) {
 	}
 }
 
+// goReader returns a reader who builds a Go module against this checkout.
+func goReader(t *testing.T, bin, name string) *tutorial.Reader {
+	t.Helper()
+	checkout, err := filepath.Abs("..")
+	if err != nil {
+		t.Fatal(err)
+	}
+	reader := tutorial.NewReader(t, bin, moduleDir(t, name))
+	reader.Setenv("CHECKOUT="+checkout, "GOWORK=off", "GOSUMDB=off")
+	reader.Setenv("GOFLAGS=" + os.Getenv("GOFLAGS") + " -gcflags=-N -ldflags=-s") // the tutorial's program is built five times
+	return reader
+}
+
 // moduleDir returns an empty folder for the reader's module. Go's build cache goes by path, so it is the
 // same folder each time, unless another run has it.
-func moduleDir(t *testing.T) string {
-	dir := filepath.Join(os.TempDir(), "heddle-tutorial-module")
+func moduleDir(t *testing.T, name string) string {
+	dir := filepath.Join(os.TempDir(), "heddle-"+name+"-module")
 	if os.Mkdir(dir, 0o700) != nil {
 		return t.TempDir()
 	}

@@ -1,4 +1,4 @@
-// The package test/manual completes these tests with Go blocks of docs/workflows.md.
+// The package test/manual completes these tests with Go blocks of docs/workflow-reference.md.
 package page
 
 import (
@@ -18,10 +18,9 @@ type (
 // block: NewKind[Release, string]("build")
 
 var (
-	Migrate  = heddle.NewKind[Release, heddle.None]("migrate")
-	ListPage = heddle.NewKind[string, heddle.None]("list-page")
-	release  Release
-	suite    Suite
+	Migrate = heddle.NewKind[Release, heddle.None]("migrate")
+	release Release
+	suite   Suite
 
 	errBroken = heddle.NoRetry(errors.New("broken"))
 	errSkip   = heddle.Skip("nothing to do")
@@ -58,30 +57,5 @@ func TestAnOptionalJobHidesNoFailure(t *testing.T) {
 		if got := effectsOf(t, wf, errs[0], errs[1]); got != want {
 			t.Errorf("%v: got %q, want %q", errs, got, want)
 		}
-	}
-}
-
-func TestAFailedPageIsNotTolerated(t *testing.T) {
-	worker, isDown, tested := sdktest.New(t), true, 0
-	fetchPage := func(_ context.Context, cursor string) ([]Suite, string, error) {
-		if cursor == "b" && isDown {
-			return nil, "", errBroken
-		}
-		return make([]Suite, 10), map[string]string{"": "b", "b": "c"}[cursor], nil
-	}
-	// block: ListPage.Do
-	Test.Do(worker, func(context.Context, Suite) error { tested++; return nil })
-	wf := heddle.NewWorkflow("release")
-	wf.Batch("tests", heddle.BatchOptions{Tolerance: heddle.Count(5)}).AddFrom(ListPage.Job(""))
-	run := worker.Submit(wf)
-	worker.Drain()
-	if run.Outcome("") != heddle.Failed || tested != 10 {
-		t.Errorf("during the outage: %v after %d suites", run.Outcome(""), tested)
-	}
-	isDown = false
-	run.Retry("")
-	worker.Drain()
-	if run.Outcome("") != heddle.Succeeded || tested != 30 {
-		t.Errorf("after the retry: %v after %d suites", run.Outcome(""), tested)
 	}
 }
