@@ -135,4 +135,11 @@ func IdempotencyKey(ctx context.Context) string {
 //
 // Deprecated: Use [IdempotencyKey]. StepKey is derived from the job's node number, which may be reused for other work
 // after a database restore. The two keys differ, so do not switch while a step may still be retried.
+//
+// If a job sends StepKey or its job ID as an idempotency key, switch at a time when no job is waiting for a retry. A
+// waiting job would repeat its request with a different key, and the service could process it twice.
+//
+// Flows that have already started must keep the old key. Call [Flow.Now] on the function's first line to get the flow's
+// start time, and use IdempotencyKey only if the flow started after your deploy finished. Do not use [Flow.Since]: it
+// cannot detect a step that ran but whose result was lost, so that step could run again with a different key.
 func StepKey(ctx context.Context) string { return attempt.StepKey(ctx) }
