@@ -57,6 +57,11 @@ func (v *Views) NodeState(ctx context.Context, id uid.Workflow, node dag.ID) (*h
 			return nil, err
 		}
 	}
+	if isStale, err := v.hasStaleOutcome(ctx, id, node, resets); err != nil {
+		return nil, err
+	} else if isStale {
+		return &heddlev1.WaitResponse{State: heddlev1.State_STATE_BLOCKED}, nil
+	}
 	rows, err := v.mainDB.ViewJob(ctx, db.ViewJobParams{WorkflowID: id, Node: job.Node})
 	if err != nil {
 		return nil, fmt.Errorf("job %s: %w", job, err)
@@ -81,9 +86,6 @@ func (v *Views) NodeState(ctx context.Context, id uid.Workflow, node dag.ID) (*h
 			return nil, notFoundWorkflow(id)
 		}
 		return out, err
-	}
-	if r.State == tables.StateEnded && resets.reverts(r.Batch, job.Node, dag.Outcome(r.Outcome)) {
-		return &heddlev1.WaitResponse{State: heddlev1.State_STATE_BLOCKED}, nil
 	}
 	out := &heddlev1.WaitResponse{
 		State:   jobState(r, now),

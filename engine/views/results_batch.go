@@ -173,7 +173,13 @@ func (b *batchResults) nextPage(ctx context.Context) (members []storedResult, ha
 	if err != nil || len(rows) == 0 {
 		return nil, false, err
 	}
-	b.params.After = rows[len(rows)-1].Node
+	last := rows[len(rows)-1].Node
+	hasMore = len(rows) == maxResultsPerPage
+	rows, err = b.withoutStaleRows(ctx, rows)
+	if err != nil {
+		return nil, false, err
+	}
+	b.params.After = last
 	containers := make([]int32, len(rows))
 	for i := range rows {
 		containers[i] = rows[i].Batch
@@ -184,7 +190,7 @@ func (b *batchResults) nextPage(ctx context.Context) (members []storedResult, ha
 	}
 	for _, row := range rows {
 		prefix, isInside := prefixes[row.Batch]
-		if !isInside || b.isReplaced(row.Node) || b.resets.reverts(row.Batch, row.Node, dag.Outcome(row.Outcome)) {
+		if !isInside || b.isReplaced(row.Node) {
 			continue
 		}
 		if row.Flags&tables.FlagProducer != 0 {
@@ -204,7 +210,36 @@ func (b *batchResults) nextPage(ctx context.Context) (members []storedResult, ha
 		}
 		members = append(members, member)
 	}
-	return members, len(rows) == maxResultsPerPage, nil
+	return members, hasMore, nil
+}
+
+// withoutStaleRows returns the page that b.params selects, without the jobs that a pending reset has yet to reach.
+// rows is that page as it was just read. If a reset concerns it, it is read again, as readStaleMembers requires.
+func (b *batchResults) withoutStaleRows(ctx context.Context, rows []db.ResultsRow) ([]db.ResultsRow, error) {
+	spans := map[int32]dag.Span{} // by batch
+	for _, row := range rows {
+		if reset, isPending := b.resets[row.Batch]; isPending && dag.ID(row.Node) >= reset.Next {
+			spans[row.Batch] = dag.Span{From: cmp.Or(spans[row.Batch].From, dag.ID(row.Node)), To: dag.ID(row.Node)}
+		}
+	}
+	if len(spans) == 0 {
+		return rows, nil
+	}
+	isStale := map[int32]bool{}
+	for batch, span := range spans {
+		stale, err := b.views.readStaleMembers(ctx, b.params.WorkflowID, batch, b.resets[batch], span)
+		if err != nil {
+			return nil, err
+		}
+		for _, node := range stale {
+			isStale[node] = true
+		}
+	}
+	page := b.params
+	page.Hi = rows[len(rows)-1].Node
+	page.MaxRows = page.Hi - page.After // jobs that have finished meanwhile must not push others off the page
+	rows, err := b.views.mainDB.Results(ctx, page)
+	return slices.DeleteFunc(rows, func(row db.ResultsRow) bool { return isStale[row.Node] }), err
 }
 
 // readPrefixes returns the path prefixes for these batches, and overwrites the list. A batch is missing if its jobs are not

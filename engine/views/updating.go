@@ -95,14 +95,53 @@ func (v *Views) readPendingResets(ctx context.Context, id uid.Workflow) (pending
 	}
 	resets := pendingResets{}
 	for _, batch := range batches {
-		resets[batch.Node] = decodeDetails(batch.Details).PendingReset
+		if reset := decodeDetails(batch.Details).PendingReset; reset.Exists() {
+			resets[batch.Node] = reset
+		}
 	}
 	return resets, nil
 }
 
-// reverts reports whether a later chunk may revert the outcome of a finished job. Such a job counts as unfinished.
-func (resets pendingResets) reverts(batch, job int32, outcome dag.Outcome) bool {
-	reset := resets[batch]
-	mayBeUnskipped := outcome == dag.Skipped && reset.Exists() && dag.ID(job) >= reset.Next
-	return mayBeUnskipped || reset.Restart.Has(dag.ID(job)) || reset.Retry.Has(dag.ID(job)) && outcome&(dag.Failed|dag.Cancelled) != 0
+// readStaleMembers returns the finished jobs of a batch, within a span, whose outcomes a later chunk may revert. Such a job
+// counts as unfinished. The query is the one with which the store fills its chunks.
+//
+// It no longer finds a job that a chunk has reset, so the outcomes of the other jobs must be read afterwards.
+func (v *Views) readStaleMembers(ctx context.Context, id uid.Workflow, batch int32, reset dag.PendingReset, span dag.Span) ([]int32, error) {
+	span.From = max(span.From, reset.Next)
+	if !reset.Exists() || span.From > span.To {
+		return nil, nil
+	}
+	members, err := v.mainDB.MembersToReset(ctx, db.MembersToResetParams{
+		ID: id, Batch: batch, Low: int32(span.From), High: int32(span.To), Lim: int32(span.To-span.From) + 1,
+		LastChild: int32(reset.LastChild()), RestartFrom: int32(reset.Restart.From), RestartTo: int32(reset.Restart.To),
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read the pending reset of batch %d of workflow %s: %w", batch, id, err)
+	}
+	var stale []int32
+	for _, member := range members {
+		// A job that was added after the command may have been skipped because of its parent's stale outcome.
+		wasLeftToChunks := !member.IsConnected || dag.ID(member.Node) > reset.LastChild()
+		isExcepted := member.IsExcepted && !reset.Restart.Has(dag.ID(member.Node))
+		if wasLeftToChunks && !isExcepted {
+			stale = append(stale, member.Node)
+		}
+	}
+	return stale, nil
+}
+
+// hasStaleOutcome is readStaleMembers for one node.
+func (v *Views) hasStaleOutcome(ctx context.Context, id uid.Workflow, node dag.ID, resets pendingResets) (bool, error) {
+	if len(resets) == 0 {
+		return false, nil
+	}
+	jobs, err := v.mainDB.ViewJob(ctx, db.ViewJobParams{WorkflowID: id, Node: int32(node)})
+	if err != nil {
+		return false, fmt.Errorf("job %d of workflow %s: %w", node, id, err)
+	}
+	if len(jobs) == 0 {
+		return false, nil
+	}
+	stale, err := v.readStaleMembers(ctx, id, jobs[0].Batch, resets[jobs[0].Batch], dag.Span{From: node, To: node})
+	return len(stale) > 0, err
 }
