@@ -34,7 +34,8 @@ func (c *checker) checkOutcomes() {
 	}
 }
 
-// stopsInObsoleteBatch reports whether a job was stopping in an obsolete batch. A retry need not cover such a job.
+// stopsInObsoleteBatch reports whether a job was stopping in an obsolete batch. A retry can miss such a job, which is
+// an open bug in docs/known-issues.md.
 func (n *node) stopsInObsoleteBatch() bool {
 	return n.before.isStopping && !n.before.isStopped && n.outer.isWithin(isObsoleteBatch)
 }

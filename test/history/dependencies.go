@@ -33,7 +33,8 @@ func (n *node) isSatisfied(at view) bool {
 	return met >= n.quorum
 }
 
-// isRuledOut reports whether only a repair could still satisfy the node's conditions.
+// isRuledOut reports whether only a repair could still satisfy the node's conditions. A hold covers only its own
+// node's failure, so another failed dependency rules the node out.
 func (n *node) isRuledOut(at view) bool {
 	met, open := n.countEdges(at)
 	return met+open < n.quorum
@@ -59,6 +60,14 @@ func (n *node) findUpstream(matches func(*node) bool) *node { return n.search(ma
 // findDirectlyUpstream is like findUpstream, but does not lead from a single member to the dependencies of its batch.
 func (n *node) findDirectlyUpstream(matches func(*node) bool) *node {
 	return n.search(matches, anyNode, false)
+}
+
+// parentsSeenFrom returns the parents of a node, and those of the batches around it that do not contain the viewer.
+func (n *node) parentsSeenFrom(viewer *node) []*node {
+	if n.outer == nil || n.outer.contains(viewer) {
+		return n.parents
+	}
+	return slices.Concat(n.parents, n.outer.parentsSeenFrom(viewer))
 }
 
 // origin returns the submitted job that has added the node, directly or not, or else the node itself.
