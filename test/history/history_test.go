@@ -35,6 +35,14 @@ const (
 	runsPerKill          = 200
 )
 
+// A run that loses a lease or a response is not checked to its end, so a round fails if it has too many such runs.
+const (
+	lostPercentWithoutFaults = 2
+	lostPercentWithKills     = 50
+	// lostRunsInSmallRound keeps one pause of a busy machine from failing a small round.
+	lostRunsInSmallRound = 2
+)
+
 func TestMain(m *testing.M) {
 	rig.Main(nil)
 	os.Exit(harness.Main(m))
@@ -42,7 +50,7 @@ func TestMain(m *testing.M) {
 
 func TestGuaranteesHoldOnOneEngine(t *testing.T) {
 	verdicts := playRuns(t, startCluster(t, 1), cmp.Or(*runsFlag, rounds.Of(200, 2000)), inOneTransaction, func() {})
-	report(t, verdicts)
+	report(t, verdicts, lostPercentWithoutFaults)
 }
 
 func TestGuaranteesHoldWithTinyChunksAndRaces(t *testing.T) {
@@ -51,7 +59,7 @@ func TestGuaranteesHoldWithTinyChunksAndRaces(t *testing.T) {
 		program = harness.TinyWritesEngine(t)
 	}
 	verdicts := playRuns(t, startClusterOf(t, program, 1), cmp.Or(*runsFlag, rounds.Of(100, 3000)), inChunks, func() {})
-	report(t, verdicts)
+	report(t, verdicts, lostPercentWithoutFaults)
 }
 
 func TestGuaranteesHoldWhileLeadersAreKilled(t *testing.T) {
@@ -69,7 +77,7 @@ func TestGuaranteesHoldWhileLeadersAreKilled(t *testing.T) {
 			t.Error(err)
 		}
 	})
-	report(t, verdicts)
+	report(t, verdicts, lostPercentWithKills)
 }
 
 func startCluster(t *testing.T, size int) *rig.Cluster { return startClusterOf(t, *engineFlag, size) }
@@ -178,8 +186,8 @@ func playAndCheck(ctx context.Context, p *player) verdict {
 	return verdict{p.history, violations, err}
 }
 
-// report fails the test for violations and unexpected errors, or if most runs have lost a lease or a response.
-func report(t *testing.T, verdicts []verdict) {
+// report fails the test for violations and unexpected errors, or if over lostPercent of the runs have lost a lease or a response.
+func report(t *testing.T, verdicts []verdict, lostPercent int) {
 	for _, text := range describeViolations(verdicts, max(*showFlag, 1)) {
 		t.Error(text)
 	}
@@ -192,8 +200,9 @@ func report(t *testing.T, verdicts []verdict) {
 			t.Errorf("seed %d: %v\n%s", v.seed, v.err, v.describe(len(v.steps)-1))
 		}
 	}
-	if lost > len(verdicts)/2 {
-		t.Errorf("%d of %d runs have lost a lease or a response, so too little was checked", lost, len(verdicts))
+	runs := len(verdicts)
+	if limit := max(runs*lostPercent/100, min(lostRunsInSmallRound, runs/2)); lost > limit {
+		t.Errorf("%d of %d runs have lost a lease or a response; at most %d may", lost, runs, limit)
 	}
 	t.Log(summarize(verdicts))
 }
