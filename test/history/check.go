@@ -194,7 +194,11 @@ func (c *checker) readListing() {
 		n.outer = c.byNumber[c.after.numberOf(n.batch)]
 		n.outer.inner = append(n.outer.inner, n)
 		for _, e := range n.edges {
-			n.parents = append(n.parents, c.byNumber[c.after.numberOf(e.parent)])
+			parent := c.after.numberOf(e.parent)
+			if e.parent.adder != nil { // the two were added together, and may have been replaced since
+				parent = c.after.numberBefore(e.parent, n.number)
+			}
+			n.parents = append(n.parents, c.byNumber[parent])
 		}
 		if n.after.adder != 0 {
 			n.adder = c.byNumber[n.after.adder]

@@ -44,10 +44,7 @@ func (c *checker) readCommand() {
 	case actRetry:
 		c.readRetry(target)
 	case actDownstream:
-		c.readRestart(c.downstreamOf(func(n *node) bool {
-			return target.contains(n) && n.before.needsRepair() && (!n.isBatch() || n.before.outcome() == heddle.Cancelled)
-		}))
-		c.readRetry(target)
+		c.readDownstream(target)
 	case actRerun:
 		reached := c.downstreamOf(target.contains)
 		for _, n := range c.nodes {
@@ -95,6 +92,22 @@ func (c *checker) readRetry(target *node) {
 			c.report(guaranteeNoLostWork, n, "is still %s after a retry", n.after.state)
 		}
 	}
+}
+
+// readDownstream handles a retry with downstream, which also makes a wait that has succeeded wait again.
+func (c *checker) readDownstream(target *node) {
+	waitsAgain := target.isWait() && target.before.outcome() == heddle.Succeeded
+	if waitsAgain {
+		target.ending = ""
+		if !target.wasReopened() {
+			c.report(guaranteeNoLostWork, target, "does not wait again")
+		}
+	}
+	c.readRestart(c.downstreamOf(func(n *node) bool {
+		isRetried := n.before.needsRepair() && (!n.isBatch() || n.before.outcome() == heddle.Cancelled)
+		return target.contains(n) && (isRetried || waitsAgain)
+	}))
+	c.readRetry(target)
 }
 
 func isObsoleteBatch(n *node) bool { return n.isBatch() && n.isObsolete(afterStep) }

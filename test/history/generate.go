@@ -66,6 +66,9 @@ func generateGraph(d dice) graph {
 	case g.widens(15):
 		g.addWideAddition()
 		size = g.IntN(2)
+	case g.chance(10):
+		g.addCustomers()
+		size = g.IntN(2)
 	case g.uses(featureAftermath, 100):
 		g.addAftermath()
 		size = g.IntN(2)
@@ -109,7 +112,7 @@ func (g *generator) finishMember(s *spec, depth int) {
 		if len(s.edges) > 0 && g.uses("delay", 30) {
 			s.timer = pick(g.dice, shortTimer, longTimer, longTimer, longTimer)
 		}
-		if s.producer || g.uses("addition", 15) || slices.ContainsFunc(s.edges, acceptsFailure) && g.uses("addition", 40) {
+		if s.producer || g.uses("addition", 15) || (slices.ContainsFunc(s.edges, acceptsFailure) && g.uses("addition", 40)) {
 			g.drawAdditions(s, 40)
 		}
 	}
@@ -161,13 +164,21 @@ func (g *generator) drawAdditions(adder *spec, nestedPercent int) {
 		count, nestedPercent = 3+g.IntN(2), 10
 	}
 	for range count {
-		added := g.newSpec(typeJob, adder.batch)
-		added.isAftermath = adder.isAftermath
-		adder.additions = append(adder.additions, added)
+		added := g.newAddition(typeJob, adder)
 		if g.chance(nestedPercent) {
 			g.drawAdditions(added, 0)
 		}
 	}
+	if g.uses("added wait", 25) {
+		g.drawAddedWait(adder)
+	}
+}
+
+func (g *generator) newAddition(typ nodeType, adder *spec) *spec {
+	added := g.newSpec(typ, adder.batch)
+	added.adder, added.isAftermath = adder, adder.isAftermath
+	adder.additions = append(adder.additions, added)
+	return added
 }
 
 func (g *generator) drawEdges(s *spec) {

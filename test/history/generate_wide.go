@@ -31,7 +31,7 @@ func (g *generator) addWideAddition() {
 	source.isFragile = true
 	adder.edges, adder.quorum, adder.addMode = []edge{{source, heddle.Finished}}, 1, addWithThen
 	for range 3 + g.IntN(4) {
-		adder.additions = append(adder.additions, g.newSpec(typeJob, batch))
+		g.newAddition(typeJob, adder)
 	}
 	batch.members = []*spec{source, adder}
 	g.finishMember(batch, 0)

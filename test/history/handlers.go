@@ -64,11 +64,7 @@ func (r *recorder) handle(ctx context.Context, args jobArgs, node int) (attempt 
 	record := func(typ eventType) {
 		r.locked(func() { r.events = append(r.events, event{typ, node, time.Now(), attempt, heddle.IdempotencyKey(ctx)}) })
 	}
-	addJobs := func(g *heddle.Group) {
-		for _, a := range s.additions {
-			g.Add(jobKind.Job(jobArgs{args.Seed, a.name, node}, heddle.JobOptions{Name: a.name}))
-		}
-	}
+	addJobs := func(g *heddle.Group) { newBuilder(args.Seed, node).addNodes(g, s.additions) }
 	addNowIf := func(mode addMode) {
 		if s.addMode == mode && r.isAccepted(heddle.AddNow(ctx, "additions", addJobs)) {
 			record(added)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -58,6 +59,8 @@ func (n listedNode) isPostponed() bool {
 	return n.state == heddle.StateScheduled || n.state == heddle.StateRetryable
 }
 
+func (n listedNode) isAddedWait() bool { return n.spec.isWait() && n.spec.adder != nil }
+
 func (n listedNode) needsRepair() bool {
 	return n.outcome()&(heddle.Failed|heddle.Cancelled) != 0 && !n.isReplaced
 }
@@ -70,14 +73,21 @@ func (l listing) filter(keep func(listedNode) bool) []listedNode {
 	return slices.DeleteFunc(l.sorted(), func(n listedNode) bool { return !keep(n) })
 }
 
-// numberOf returns the number of a node that was submitted with the workflow.
-func (l listing) numberOf(s *spec) int {
+// numberOf returns the number of a node. If the node was added several times, it returns the latest.
+func (l listing) numberOf(s *spec) int { return l.numberBefore(s, math.MaxInt) }
+
+// numberBefore is like numberOf, but considers only the numbers below limit.
+func (l listing) numberBefore(s *spec, limit int) int {
+	latest := -1
 	for number, n := range l {
-		if n.spec == s {
-			return number
+		if n.spec == s && number < limit {
+			latest = max(latest, number)
 		}
 	}
-	panic("history: the engine does not list the node " + s.name)
+	if latest < 0 {
+		panic("history: the engine does not list the node " + s.name)
+	}
+	return latest
 }
 
 func (l listing) label(number int) string {
@@ -129,6 +139,10 @@ func (g graph) convertListing(res *heddlev1.NodesResponse) (listing, error) {
 		if n.spec == nil {
 			return nil, fmt.Errorf("node %d is not part of the workflow", n.number)
 		}
+		if n.isAddedWait() { // it has no arguments that could name its adder
+			n.adder = l.numberBefore(n.spec.adder, n.number)
+			l[n.number] = n
+		}
 		if !n.isFinished() {
 			root.state = heddle.StateRunning
 		}
@@ -138,7 +152,8 @@ func (g graph) convertListing(res *heddlev1.NodesResponse) (listing, error) {
 }
 
 func (g graph) convertJob(j *heddlev1.Job) (listedNode, error) {
-	args := jobArgs{Name: j.GetName()}
+	name, _, _ := strings.Cut(j.GetName(), "~") // the name of a replaced node ends with its number
+	args := jobArgs{Name: name}
 	if j.GetKind() == jobKind.Name() {
 		if err := json.Unmarshal([]byte(j.GetArgsStart()), &args); err != nil {
 			return listedNode{}, fmt.Errorf("arguments of node %d: %w", j.GetNode(), err)

@@ -24,6 +24,10 @@ func awaitsSignal(n listedNode) bool {
 	return n.spec.isWait() && n.spec.typ != typeSleep && n.isActive()
 }
 
+func isAnsweredAddedWait(n listedNode) bool {
+	return n.isAddedWait() && n.outcome() == heddle.Succeeded
+}
+
 // drawMove chooses a move during the outage. It prefers the commands that the engine is likely to accept.
 func (p *player) drawMove() move {
 	var moves []move
@@ -69,6 +73,10 @@ func (p *player) drawMove() move {
 	offerInSomeRuns(3, actDownstream, canRetry)
 	offer(30, actDownstream, func(n listedNode) bool { return n.needsRepair() && p.precedesRunningAddition(n.spec) })
 	offerInSomeRuns(2, actRerun, func(n listedNode) bool { return n.isFinished() && p.wasActive(n.number) })
+	offer(12, actSignal, func(n listedNode) bool { return n.isAddedWait() && awaitsSignal(n) })
+	offer(4, actDownstream, isAnsweredAddedWait)
+	offer(12, actDownstream, func(n listedNode) bool { return isAnsweredAddedWait(n) && p.isInFinishedBatch(n) })
+	offer(4, actRerun, func(n listedNode) bool { return n.isAddedWait() && n.isFinished() && p.wasActive(n.number) })
 	offerInSomeRuns(4, actDismiss, func(n listedNode) bool { return n.needsRepair() && !n.spec.isBatch() })
 	offer(6, actDismiss, func(n listedNode) bool { return n.needsRepair() && n.spec.isWork() && p.precedesDelay(n.spec) })
 	offerInSomeRuns(2, actGiveUp, func(n listedNode) bool { return n.spec.hold && n.outcome() == heddle.Failed })
@@ -131,6 +139,10 @@ func (p *player) wasActive(node int) bool {
 
 func (p *player) hasFailed(node int) bool {
 	return slices.ContainsFunc(p.steps, func(s step) bool { return s.after[node].outcome() == heddle.Failed })
+}
+
+func (p *player) isInFinishedBatch(n listedNode) bool {
+	return p.nodes[p.nodes.numberOf(n.spec.batch)].isFinished()
 }
 
 // isFailedObsoleteBatch reports whether a batch has failed while handling a failure that has since been fixed.

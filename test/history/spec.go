@@ -41,6 +41,7 @@ type spec struct {
 	name    string
 	typ     nodeType
 	batch   *spec
+	adder   *spec // the job that adds the node, or nil
 	edges   []edge
 	quorum  int           // how many of the edges must be satisfied
 	timer   time.Duration // the Delay of a job, or the duration of a sleep

@@ -33,24 +33,30 @@ type sdkNode[T any] interface {
 }
 
 type builder struct {
-	seed       uint64
+	seed uint64
+	// adder is the number of the job that adds the nodes, or 0.
+	adder      int
 	conditions map[*spec]func(heddle.Outcome) heddle.Condition
+}
+
+func newBuilder(seed uint64, adder int) builder {
+	return builder{seed, adder, map[*spec]func(heddle.Outcome) heddle.Condition{}}
 }
 
 func buildWorkflow(seed uint64, root *spec) *heddle.Workflow {
 	wf := heddle.NewWorkflow(fmt.Sprint("seed ", seed), heddle.WorkflowOptions{Tolerance: heddle.Count(root.tolerance)})
-	builder{seed, map[*spec]func(heddle.Outcome) heddle.Condition{}}.addMembers(&wf.Group, root)
+	newBuilder(seed, 0).addNodes(&wf.Group, root.members)
 	return wf
 }
 
-func (b builder) addMembers(group *heddle.Group, batch *spec) {
-	for _, s := range batch.members {
-		args, options := jobArgs{Seed: b.seed, Name: s.name}, heddle.JobOptions{Name: s.name}
+func (b builder) addNodes(group *heddle.Group, specs []*spec) {
+	for _, s := range specs {
+		args, options := jobArgs{Seed: b.seed, Name: s.name, Adder: b.adder}, heddle.JobOptions{Name: s.name}
 		switch s.typ {
 		case typeBatch:
 			inner := group.Batch(s.name, heddle.BatchOptions{Tolerance: heddle.Count(s.tolerance), Concurrency: s.concurrency, FailFast: s.failFast})
 			configure(b, s, inner)
-			b.addMembers(&inner.Group, s)
+			b.addNodes(&inner.Group, s.members)
 		case typeSleep:
 			configure(b, s, group.Sleep(s.timer, options))
 		case typeSignal:
