@@ -74,7 +74,8 @@ func (c *checker) checkStoppedMembers(batch *node) {
 		return
 	}
 	hasOtherCause := func(m *node) bool {
-		return m.mayBeCancelled || m != batch && m.contains(batch) && m.failFast && m.after.isStopped
+		isInDoubt := m.isInDoubt && m.ending == failed // the recommended repair leaves it as it is
+		return m.mayBeCancelled || isInDoubt || (m != batch && m.contains(batch) && m.failFast && m.after.isStopped)
 	}
 	for _, n := range batch.inner {
 		if !n.isBatch() && !n.isReplaced && n.after.outcome() == heddle.Cancelled && !n.isWithin(hasOtherCause) {

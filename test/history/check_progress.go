@@ -78,7 +78,7 @@ func (c *checker) needsOnlySlot(n *node) bool {
 	}
 	behindUnfinished := c.downstreamOf(func(m *node) bool { return !m.after.isFinished() || m.after.isOnTrial })
 	for m := n; m != nil; m = m.adder {
-		if behindUnfinished[m] {
+		if behindUnfinished[m] || c.mayAwaitBranch(m) { // an added job waits for whatever its adder waits for
 			return false
 		}
 	}
