@@ -23,12 +23,14 @@ SELECT up.node::int4 AS node, up.is_batch::bool AS is_batch, up.outcome::int2 AS
 
 -- name: UnmetParent :many
 -- The first parent whose outcome does not meet the condition of its edge to a node. There is no row if the node is a join
--- that can do without such parents. It reads at most max_edges edges.
+-- that can do without such parents. The skip of an excluded job counts as a success. It reads at most max_edges edges.
 WITH incoming AS (
     SELECT i.parent, i.on_set FROM edges i WHERE i.workflow_id = @workflow_id AND i.child = @node LIMIT @max_edges::int4
 ), unmet AS (
     SELECT e.parent, e.on_set, p.outcome FROM incoming e CROSS JOIN LATERAL (
         SELECT f.outcome, f.flags FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node = e.parent
+           AND NOT (e.on_set & OutcomeSucceeded() <> 0 AND f.outcome + 0 = OutcomeSkipped()
+                    AND coalesce(f.flags, 0) & (FlagLeftOut() | FlagReleased() | FlagSelfSkipped()) = FlagLeftOut() | FlagReleased())
         UNION ALL
         SELECT b.outcome, b.flags FROM batches b WHERE b.workflow_id = @workflow_id AND b.node = e.parent
         LIMIT 1) p

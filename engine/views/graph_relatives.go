@@ -115,7 +115,7 @@ func (v *Views) readRelatives(ctx context.Context, id uid.Job) (*heddlev1.JobSer
 // depends on the parent. If a parent has failed with HoldOnFailure, the edges that did not fire stay open.
 func describeRelative(summary, parent *nodeSummary, on int32) *heddlev1.Relative {
 	r := &heddlev1.Relative{Node: summary.Node, Name: summary.Name, Kind: summary.kind, State: summary.state, On: uint32(on)}
-	if outcome := parent.outcome(); outcome != 0 {
+	if outcome := parent.outcomeForEdges(); outcome != 0 {
 		r.Fired = outcome&on != 0
 		onHold := parent.state == heddlev1.State_STATE_FAILED && parent.Flags&tables.FlagHold != 0
 		r.Died = !r.Fired && !onHold

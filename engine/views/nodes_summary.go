@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -23,6 +24,15 @@ type nodeSummary struct {
 
 // outcome returns the node's outcome, or 0 while it is open.
 func (summary *nodeSummary) outcome() int32 { return max(summary.State-endedStateOffset, 0) }
+
+// outcomeForEdges returns the outcome that the edges out of the node see, as dag.Node.ForEdges defines it.
+func (summary *nodeSummary) outcomeForEdges() int32 {
+	node := dag.Node{
+		IsBatch: summary.IsBatch, Outcome: dag.Outcome(summary.outcome()), Released: summary.Flags&tables.FlagReleased != 0,
+		LeftOut: summary.Flags&tables.FlagLeftOut != 0, SelfSkipped: summary.Flags&tables.FlagSelfSkipped != 0,
+	}
+	return int32(node.ForEdges())
+}
 
 // readNodeSummaries reads the summaries of a workflow's nodes. It leaves out nodes that do not exist.
 func (v *Views) readNodeSummaries(ctx context.Context, id uid.Workflow, nodes []int32, now time.Time) (map[int32]*nodeSummary, error) {

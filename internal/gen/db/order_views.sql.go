@@ -495,6 +495,8 @@ WITH incoming AS (
 ), unmet AS (
     SELECT e.parent, e.on_set, p.outcome FROM incoming e CROSS JOIN LATERAL (
         SELECT f.outcome, f.flags FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = e.parent
+           AND NOT (e.on_set & 1 <> 0 AND f.outcome + 0 = 8
+                    AND coalesce(f.flags, 0) & (1 | 256 | 67108864) = 1 | 256)
         UNION ALL
         SELECT b.outcome, b.flags FROM batches b WHERE b.workflow_id = $1 AND b.node = e.parent
         LIMIT 1) p
@@ -522,7 +524,7 @@ type UnmetParentRow struct {
 }
 
 // The first parent whose outcome does not meet the condition of its edge to a node. There is no row if the node is a join
-// that can do without such parents. It reads at most max_edges edges.
+// that can do without such parents. The skip of an excluded job counts as a success. It reads at most max_edges edges.
 func (q *Queries) UnmetParent(ctx context.Context, arg UnmetParentParams) ([]UnmetParentRow, error) {
 	rows, err := q.db.Query(ctx, unmetParent, arg.WorkflowID, arg.Node, arg.MaxEdges)
 	if err != nil {
