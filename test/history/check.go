@@ -86,6 +86,8 @@ type progress struct {
 	// satisfiedAt is the beginning of the first step, before the current one, in which the node's conditions were met.
 	satisfiedAt                         time.Time
 	hasStarted, hasRunStep, isDelayOver bool
+	// unneeded has the parents that a join did not need when its conditions last held.
+	unneeded []*node
 	// delayBeganAt is the satisfiedAt from before a restart that has not made the job wait for a dependency.
 	delayBeganAt time.Time
 	// ending is how its handler last returned, or what a command put in its place.

@@ -1,6 +1,7 @@
 package history
 
 import (
+	"cmp"
 	"slices"
 
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -16,8 +17,9 @@ func (c *checker) checkProgress() {
 		}
 	}
 	for _, n := range c.nodes {
-		if !n.wasSatisfied() && n.isSatisfied(afterStep) {
-			n.satisfiedAt = c.began
+		if n.isSatisfied(afterStep) {
+			n.satisfiedAt = cmp.Or(n.satisfiedAt, c.began)
+			n.unneeded = n.unmetParents()
 		}
 	}
 	c.checkRunIsOpenForAReason()
@@ -76,7 +78,10 @@ func (c *checker) needsOnlySlot(n *node) bool {
 	if !n.isCleanup && !n.wasSatisfied() && !n.mayBeHeld {
 		return true // an ordinary continuation follows only its edges
 	}
-	behindUnfinished := c.downstreamOf(func(m *node) bool { return !m.after.isFinished() || m.after.isOnTrial })
+	isBlocked := func(b *node) bool { return b.after.state == heddle.StateBlocked }
+	behindUnfinished := c.downstreamOf(func(m *node) bool { // the start of a batch is upstream even of a skipped member
+		return !m.after.isFinished() || m.after.isOnTrial || m.outer.isWithin(isBlocked)
+	})
 	for m := n; m != nil; m = m.adder {
 		if behindUnfinished[m] || c.mayAwaitBranch(m) { // an added job waits for whatever its adder waits for
 			return false

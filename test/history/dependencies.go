@@ -33,6 +33,16 @@ func (n *node) isSatisfied(at view) bool {
 	return met >= n.quorum
 }
 
+// unmetParents returns the parents whose outcomes do not meet the node's conditions after the step.
+func (n *node) unmetParents() (unmet []*node) {
+	for i, parent := range n.parents {
+		if parent.after.outcome()&n.edges[i].on == 0 {
+			unmet = append(unmet, parent)
+		}
+	}
+	return unmet
+}
+
 // isRuledOut reports whether only a repair could still satisfy the node's conditions. A hold covers only its own
 // node's failure, so another failed dependency rules the node out.
 func (n *node) isRuledOut(at view) bool {
@@ -85,8 +95,14 @@ func (n *node) search(matches, passes func(*node) bool, leavesMembers bool) *nod
 	var beforeStart, upToEnd func(*node) *node
 	beforeStart = func(m *node) (found *node) {
 		unaffected, isSatisfied := 0, m.isSatisfied(afterStep)
-		for i, parent := range m.parents {
-			if isSatisfied && parent.after.outcome()&m.edges[i].on == 0 {
+		var unneeded []*node
+		if isSatisfied {
+			unneeded = m.unmetParents()
+		} else if m.after.isFinished() { // a repair has reopened a parent that the node had needed
+			unneeded = m.unneeded
+		}
+		for _, parent := range m.parents {
+			if slices.Contains(unneeded, parent) {
 				continue
 			}
 			if match := upToEnd(parent); match != nil {
