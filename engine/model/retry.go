@@ -65,6 +65,7 @@ const (
 	OmittedUndone
 	OmittedCancelled
 	OmittedBehindFailure
+	OmittedBeingSkipped
 	numOmissions
 )
 
@@ -77,6 +78,7 @@ var omissionTexts = [numOmissions]struct{ noun, rest, advice string }{
 	OmittedUndone:        {"flow", " whose compensation is over", " (such a flow can only start over)"},
 	OmittedCancelled:     {"job", " of cancelled work", ""},
 	OmittedBehindFailure: {"job", " downstream of a failure that is not selected", " (repair that failure first, or the whole run)"},
+	OmittedBeingSkipped:  {"job", " in a batch that is still being skipped", " (retry when that batch has finished)"},
 }
 
 // Describe returns the description of so many jobs that are omitted for this reason.

@@ -51,6 +51,8 @@ func (r *runRetry) whyNotRecommended(job *failedJob, links tolerance.Upstream) (
 		switch {
 		case failed.mark != heddlev1.Mark_MARK_UNSPECIFIED && !failed.owesCompensation():
 			return model.OmittedUndone, failed != job
+		case isCancelled && node.Obsolete && node.State != dag.Ended: // the skip of an obsolete batch travels as a cancel
+			return model.OmittedBeingSkipped, false
 		case isCancelled && !node.Stopped && !r.isInFlow(node.ID):
 			return model.OmittedCancelled, false
 		case node.ID == dag.Root:
