@@ -35,20 +35,36 @@ func (g *graph) queueAdditionsRead(tx *pipelinedTx) {
 	})
 }
 
-// withoutReplacedMembers removes the members of a batch that another member has added, if nothing in them has failed
-// or was cancelled.
-func (g *graph) withoutReplacedMembers(members []dag.ID) []dag.ID {
-	return slices.DeleteFunc(members, func(id dag.ID) bool {
-		stored, wasAdded := db.AdditionOf(g.storedAdditions, int32(id))
-		if !wasAdded {
-			return false
+// isHiddenMember reports whether the rules do not get a node among the members of its batch: another member has added
+// it, nothing in it has failed or was cancelled, and the retry does not reopen it.
+func (g *graph) isHiddenMember(id dag.ID) bool {
+	stored, wasAdded := db.AdditionOf(g.storedAdditions, int32(id))
+	if !wasAdded || g.reopened[id] {
+		return false
+	}
+	member := g.rows[id].before
+	adder, loaded := g.rows[dag.ID(stored.ByNode)]
+	addedBySibling := loaded && adder.before.Batch == member.Batch
+	isDone := member.Outcome == dag.Succeeded || member.SelfSkipped
+	return addedBySibling && isDone && member.NumFailed+member.NumCancelled == 0
+}
+
+// revealReopenedMembers stops hiding the nodes that the decision reopens and does not replace, such as a retried wait or
+// the batches around it. Their batch could not start them otherwise. It reports whether the decision has missed any.
+func (g *graph) revealReopenedMembers() (missed bool) {
+	g.reopened = map[dag.ID]bool{}
+	for i := range g.decision.Changes {
+		node := &g.decision.Changes[i].Node
+		if node.State == dag.Ended || g.replaced.ranges.has(node.ID) {
+			continue
 		}
-		member := g.rows[id].before
-		adder, loaded := g.rows[dag.ID(stored.ByNode)]
-		addedBySibling := loaded && adder.before.Batch == member.Batch
-		isDone := member.Outcome == dag.Succeeded || member.SelfSkipped
-		return addedBySibling && isDone && member.NumFailed+member.NumCancelled == 0
-	})
+		if members, loaded := g.region.Members(node.Batch); loaded && g.isHiddenMember(node.ID) {
+			g.region.PutMembers(node.Batch, append(members, node.ID))
+			missed = true
+		}
+		g.reopened[node.ID] = true
+	}
+	return missed
 }
 
 // replacedNodes are the nodes that a decision drops, because the jobs that added them start over.
@@ -71,12 +87,14 @@ func (graphs *graphSet) dropReplacedNodes(ctx context.Context, tx *pipelinedTx, 
 		if err := g.findReplacedNodes(ctx, tx); err != nil {
 			return err
 		}
-		if len(g.replaced.ranges) == 0 {
-			continue
+		if g.revealReopenedMembers() {
+			g.forgetDecision()
 		}
-		originalEvents[g] = g.events
-		g.events = g.eventsWithReplaced()
-		g.forgetDecision()
+		if len(g.replaced.ranges) > 0 {
+			originalEvents[g] = g.events
+			g.events = g.eventsWithReplaced()
+			g.forgetDecision()
+		}
 	}
 	refused, err := graphs.decide(ctx, tx, leasesOf)
 	for g, events := range originalEvents {
