@@ -159,6 +159,31 @@ func TestThePlanSaysWhatBecomesOfEachFailureBranch(t *testing.T) {
 	}
 }
 
+func TestThePlanAfterACancellation(t *testing.T) {
+	s := openStore(t)
+	reign := newReign(t, s)
+	for _, c := range []struct{ graph, events, want string }{
+		{"s u<s:f", "s- u+ r:s c:wf r:wf", "warns u; ran u"}, // the rollback ran before the cancelled retry
+		{"s u<s:f", "c:wf r:wf", "resets 1"},
+		{"a^ b<a", "a- c:b r:b", ""}, // b is no failure branch, although it waits behind a failure
+	} {
+		if got := playDescribed(t, s, reign, c.graph, c.events).summary(); got != c.want {
+			t.Errorf("%s | %s: %q, want %q", c.graph, c.events, got, c.want)
+		}
+	}
+}
+
+func TestARefusalNamesABatchThatIsStillBeingSkipped(t *testing.T) {
+	s := openStore(t)
+	r := playDescribed(t, s, newReign(t, s), "s U(u c!<u:a)<s:f", "s- u- d:s")
+	for _, retry := range []model.Retry{{}, {Recommended: true}} {
+		_, _, err := s.Retry(t.Context(), r.reign, r.id, retry, r.held())
+		if !errors.Is(err, model.ErrRefused) || !strings.Contains(err.Error(), "is still being skipped") {
+			t.Errorf("recommended: %t: %v", retry.Recommended, err)
+		}
+	}
+}
+
 func TestThePlanWarnsAboutAdditionsThatDoNotWait(t *testing.T) {
 	s := openStore(t)
 	r := playDescribed(t, s, newReign(t, s), "s u<s:x", "s- u>")
