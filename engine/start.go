@@ -174,9 +174,9 @@ func (e *Engine) createCluster() error {
 	config := cluster.Config{
 		Node: e.cfg.NodeID, Peers: e.cfg.Peers, DataDir: e.cfg.DataDir, Ephemeral: e.cfg.Ephemeral, Adopt: e.cfg.Adopt, Paused: e.cfg.Paused,
 		Secret: e.cfg.ClusterSecret, Answer: e.cfg.timings().Answer, Observe: e.clock.observe, Logger: e.log, Version: e.cfg.Version,
-		Hint:              func(hint api.Hint) { e.leader.Hint(hint) },
-		DatabaseDiskError: func() error { return e.completer.DatabaseDiskError() },
-		Stuck:             func() string { return e.leader.Trouble() },
+		Hint:       func(hint api.Hint) { e.leader.Hint(hint) },
+		WriteError: func() error { return e.completer.WriteError() },
+		Stuck:      func() string { return e.leader.Trouble() },
 	}
 	if e.cfg.Discover {
 		config.ProbedBy = func(node string) { e.seat.ProbedBy(node) }

@@ -64,6 +64,13 @@ func outageByLock(statement string) outage {
 	}
 }
 
+const (
+	lockRuns = "SELECT FROM heddle.workflows FOR UPDATE"
+	// lockPartitions leaves the parent table unlocked, as REINDEX does.
+	lockPartitions = `DO $$ BEGIN EXECUTE (SELECT 'LOCK ' || string_agg(inhrelid::regclass::text, ', ') || ' IN SHARE MODE'
+		FROM pg_inherits WHERE inhparent = 'heddle.finished_jobs'::regclass); END $$`
+)
+
 // gatedRun is a run whose jobs have one attempt each, and a worker with one slot. A job returns when the test lets it.
 type gatedRun struct {
 	client *heddle.Client
@@ -121,6 +128,8 @@ func TestNoJobStartsWhileOutcomesCannotBeStored(t *testing.T) {
 		"full":         {outageByFullDisk, "disk space", http.StatusServiceUnavailable},
 		"no standby":   {outageBySetting("synchronous_standby_names", "absent"), "synchronous standby", http.StatusOK},
 		"locked table": {outageByLock("LOCK heddle.workflows IN SHARE MODE"), "lock", http.StatusOK},
+		"locked day":   {outageByLock(lockPartitions), "lock", http.StatusOK},
+		"locked row":   {outageByLock(lockRuns), "lock", http.StatusOK},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -165,18 +174,18 @@ func TestNoJobStartsWhileOutcomesCannotBeStored(t *testing.T) {
 	}
 }
 
-func TestOneBlockedFlushDoesNotSuspendDispatch(t *testing.T) {
+func TestABrieflyBlockedFlushDoesNotSuspendDispatch(t *testing.T) {
 	t.Parallel()
 	server := pgtest.Server(t, false, nil)
 	e := startEngine(t, testConfig(t, server.DSN()))
 	b := startGatedRun(t, e)
-	unlock := sync.OnceFunc(outageByLock("SELECT FROM heddle.workflows FOR UPDATE")(t, server))
+	unlock := sync.OnceFunc(outageByLock(lockRuns)(t, server))
 	defer unlock()
-	// One job per second outlasts the delay of a suspension, which would last until the unlock.
-	second := time.NewTicker(time.Second)
-	defer second.Stop()
+	// Four seconds outlast the delay of a suspension, but not the lock timeout. A suspension would last until the unlock.
+	tick := time.NewTicker(4 * time.Second / (gatedJobs - 1))
+	defer tick.Stop()
 	for started := int32(1); started < gatedJobs; started++ {
-		<-second.C
+		<-tick.C
 		b.finish <- struct{}{}
 		await.Until(t, "the next job starts", func() bool { return b.starts.Load() > started })
 	}

@@ -63,8 +63,8 @@ type Config struct {
 	ProbedBy func(node string)
 	// Observe takes readings of the database's clock, in microseconds.
 	Observe func(micros int64)
-	// DatabaseDiskError returns an error while outcomes cannot be stored because the disk of Postgres is full or failing.
-	DatabaseDiskError func() error
+	// WriteError returns an error while a lock, or a full or failing disk in Postgres, keeps outcomes from being stored.
+	WriteError func() error
 	// Stuck says which work of the leader makes no progress; "": none.
 	Stuck  func() string
 	Logger *slog.Logger
@@ -129,7 +129,7 @@ func (c *Cluster) Open(server *pg.Server, s *store.Store, limits *rules.Limits) 
 	c.pg, c.store = server, s
 	c.foreign.init(c)
 	c.sched = &schedStore{
-		Store: s, Server: server, rules: limits, observe: c.cfg.Observe, diskError: c.cfg.DatabaseDiskError,
+		Store: s, Server: server, rules: limits, observe: c.cfg.Observe, writeError: c.cfg.WriteError,
 		foreign: &c.foreign, stray: &c.stray, bearings: &c.bearings, abilities: &c.abilities,
 	}
 	if c.cfg.Link != nil {

@@ -23,15 +23,15 @@ import (
 type schedStore struct {
 	*store.Store
 	*pg.Server
-	rules     *rules.Limits
-	observe   func(micros int64)
-	owner     func() uid.Workflow // nil: the cluster that the log names
-	diskError func() error
-	reign     atomic.Pointer[model.Reign]
-	foreign   *foreign
-	stray     *stray
-	bearings  *bearings
-	abilities *Abilities
+	rules      *rules.Limits
+	observe    func(micros int64)
+	owner      func() uid.Workflow // nil: the cluster that the log names
+	writeError func() error
+	reign      atomic.Pointer[model.Reign]
+	foreign    *foreign
+	stray      *stray
+	bearings   *bearings
+	abilities  *Abilities
 }
 
 var (
@@ -116,7 +116,7 @@ func (s *schedStore) Cancelling(ctx context.Context) ([]uid.Workflow, error) {
 
 // CheckWrites implements raftsched.WriteChecker.
 func (s *schedStore) CheckWrites(ctx context.Context) error {
-	if err := s.diskError(); err != nil {
+	if err := s.writeError(); err != nil {
 		return err
 	}
 	return s.Store.CheckWrites(ctx)

@@ -106,6 +106,7 @@ type Completer struct {
 	flushers []*flusher
 	finished atomic.Int64 // how many attempts have ended
 	givenUp  atomic.Int64 // how many ends were left unwritten or in doubt, because the engine stopped
+	commits  atomic.Int64 // how many flushes have committed
 
 	unreported struct { // the ends that End has received and runUnreported has yet to take
 		sync.Mutex

@@ -22,9 +22,9 @@ import (
 // flusher writes the ends of attempts for its share of the workflows. It writes one group at a time, each in one
 // transaction.
 type flusher struct {
-	c         *Completer
-	wake      chan struct{}
-	diskError atomic.Pointer[failedFlush] // nil after a successful flush
+	c          *Completer
+	wake       chan struct{}
+	writeError atomic.Pointer[failedFlush] // nil after a successful flush
 
 	mu                sync.Mutex
 	pending           []*item
@@ -144,6 +144,7 @@ func (f *flusher) write(group []*item) {
 		}
 		finishes := f.applyPolicies(group)
 		mark := c.sched.Begin()
+		commitsBefore := c.commits.Load()
 		flushed, effects, err := f.flush(reign, group, finishes)
 		wasInDoubt = wasInDoubt || errors.Is(err, model.ErrDoubt)
 		for tries := 0; errors.Is(err, model.ErrDoubt); tries++ {
@@ -159,7 +160,7 @@ func (f *flusher) write(group []*item) {
 			}
 			flushed, effects, err = c.cfg.Store.Flush(c.ctx, reign, finishes)
 		}
-		f.noteDiskError(err)
+		f.noteResult(err, commitsBefore)
 		switch {
 		case err == nil:
 			if n := backoff.Tries(); n > 0 {
