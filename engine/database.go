@@ -25,6 +25,7 @@ var ErrForeign = takeover.ErrForeign
 func (e *Engine) openDatabase(ctx context.Context) error {
 	backoff := pace.NewBackoff(200*time.Millisecond, 5*time.Second)
 	var loggedCode string
+	defer e.server.awaitsPostgres.Store(false)
 	for {
 		err := e.tryOpenDatabase(ctx)
 		switch {
@@ -38,6 +39,7 @@ func (e *Engine) openDatabase(ctx context.Context) error {
 		case !store.WorthWaitingAtStart(err):
 			return err
 		}
+		e.server.awaitsPostgres.Store(true)
 		// A server that has started may go on to refuse the connection for another reason.
 		if code := pg.Code(err); backoff.Tries() == 0 || code != "" && code != loggedCode {
 			loggedCode = code

@@ -91,6 +91,9 @@ func TestPostgresDownAtStart(t *testing.T) {
 	await.Until(t, "the engine says that Postgres is away", func() bool {
 		return strings.Contains(s.log(), "postgres cannot be reached")
 	})
+	if _, body := enginetest.HTTPGet(t, s.url()+"/readyz"); !strings.Contains(body, "the engine is not running: it is waiting for postgres") {
+		t.Errorf("/readyz says %q", body)
+	}
 	select {
 	case <-s.Ended():
 		t.Fatal("the engine ended because Postgres was away")
