@@ -30,7 +30,7 @@ func (p *program) adviceText(ctx context.Context, e *dial.Engine, n node, key st
 		case r.plan.GetRefused() != "": // as for a healthy run, or a call of an open flow
 		case !r.isSelectedByEngine() && !advice.HasEnded(facts) && !hasUntoleratedFailures(ctx, e, n):
 		default:
-			return strings.ToLower(row.Label) + ": " + p.repairOffer(ctx, e, r, name)
+			return strings.ToLower(row.Label) + ": " + p.afterAwaitedRun(ctx, e, n, p.repairOffer(ctx, e, r, name))
 		}
 	}
 	return ""
@@ -101,8 +101,23 @@ func (p *program) explicitRetryText(name string) string {
 	return "to see what an explicit retry would do: " + p.commandLine("retry", name, "--dry-run")
 }
 
-// retryOffer returns the command that lets a failed or cancelled node continue.
+// retryOffer returns the commands that let a failed or cancelled node continue.
 func (p *program) retryOffer(ctx context.Context, e *dial.Engine, n node, state heddlev1.State) string {
+	return p.afterAwaitedRun(ctx, e, n, p.ownRetryOffer(ctx, e, n, state))
+}
+
+// afterAwaitedRun puts the repair of another run before the retry of a node that would otherwise fail again, because
+// it has waited for that run.
+func (p *program) afterAwaitedRun(ctx context.Context, e *dial.Engine, n node, retry string) string {
+	other := unsuccessfulAwaitedRun(ctx, e, n)
+	if other == nil {
+		return retry
+	}
+	repair := p.ownRetryOffer(ctx, e, node{other.GetId(), wholeRun}, other.GetState())
+	return "first the run that it waited for: " + repair + "; then: " + retry
+}
+
+func (p *program) ownRetryOffer(ctx context.Context, e *dial.Engine, n node, state heddlev1.State) string {
 	name := p.shortID(n.String())
 	if state != heddlev1.State_STATE_FAILED { // the recommended repair reverts no cancellation
 		return p.commandLine("retry", name)

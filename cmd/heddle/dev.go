@@ -148,7 +148,7 @@ func (d *devWorker) workerCommand(url, catcher string) readyworker.Command {
 }
 
 // Run implements enginecmd.Companion.
-func (d *devWorker) Run(ctx context.Context, url string, log *slog.Logger) error {
+func (d *devWorker) Run(ctx context.Context, url, postgresURL string, log *slog.Logger) error {
 	name := "heddle dev " + strconv.Itoa(os.Getpid())
 	var c mailCatcher
 	if d.mail.isCaught() {
@@ -166,7 +166,7 @@ func (d *devWorker) Run(ctx context.Context, url string, log *slog.Logger) error
 	if d.flagValue("allow-run") == "" { // After the greeting, nothing may delay the worker.
 		d.warnOfUnreadFiles(ctx, url)
 	}
-	d.greet(url, c.pageURL)
+	d.greet(url, postgresURL, c.pageURL)
 	if d.mail.isCaught() {
 		if err := c.startReports(d.p.out, url); err != nil {
 			return err
@@ -192,13 +192,14 @@ func (d *devWorker) warnOfUnreadFiles(ctx context.Context, url string) {
 	}
 }
 
-func (d *devWorker) greet(url, mailPageURL string) {
+func (d *devWorker) greet(url, postgresURL, mailPageURL string) {
 	out := d.p.out
 	heddle := d.p.typedName()
 	if url != engines.Default || d.p.env("HEDDLE_ENGINE") != "" {
 		heddle += " -e " + url
 	}
 	fmt.Fprintf(out, "heddle %s is ready: %s  (Ctrl+C stops it)\n\n", release.Version(version), url)
+	fmt.Fprintf(out, "Its database is at %s\n", postgresURL)
 	for _, line := range d.mail.greetingLines(mailPageURL) {
 		fmt.Fprintln(out, line)
 	}

@@ -200,16 +200,17 @@ func TestASearchThatGivesUpSaysSo(t *testing.T) {
 		maxJobs int
 		jobs    string
 		search  func(*retryChange, *changePlan) error
-		want    string
-		asks    bool // on a terminal
+		want    string // if empty, nothing may be said
+		asks    bool   // on a terminal
 	}{
-		"jobs of a retry": {1, twoJobs, reviewFiles, "only the first 1 jobs were checked", true},
-		"runs of a retry": {2, twoRows, reviewFiles, "the rows of 2 runs keep their original template", true},
-		"cancelled jobs downstream": {1, twoJobs, func(r *retryChange, pl *changePlan) error {
+		"jobs of a retry":   {1, twoRows, reviewFiles, "only the first 1 jobs were checked", true},
+		"jobs without rows": {1, twoJobs, reviewFiles, "", false},
+		"runs of a retry":   {2, twoRows, reviewFiles, "the rows of 2 runs keep their original template", true},
+		"cancelled jobs without rows": {1, twoJobs, func(r *retryChange, pl *changePlan) error {
 			r.downstream = true
 			pl.named = []snapshot{{node: node{firstRun, 1}}}
 			return r.reviewCancelledRows(ctx, pl)
-		}, "only the first 1 cancelled jobs were checked", true},
+		}, "", false},
 		"on-failure jobs": {2, twoRows, func(r *retryChange, pl *changePlan) error {
 			r.warnOfSpentAlarms(ctx, pl)
 			return nil
@@ -236,7 +237,7 @@ func TestASearchThatGivesUpSaysSo(t *testing.T) {
 			r := &retryChange{change: change{p: p, e: e, action: heddlev1.Action_ACTION_RETRY, verb: "retry"}}
 			pl := planOfAllJobs()
 			pl.counted = &heddlev1.OperationServiceCountResponse{Jobs: 2}
-			if err := c.search(r, pl); err != nil || !strings.Contains(said.String(), c.want) {
+			if err := c.search(r, pl); err != nil || !strings.Contains(said.String(), c.want) || (c.want == "" && said.Len() > 0) {
 				t.Errorf("%s: the error is %v; want %q in:\n%s", name, err, c.want, &said)
 			}
 			if refusal := r.warnOfSideEffects(ctx, pl); (refusal != nil) != (c.asks && canAsk) {

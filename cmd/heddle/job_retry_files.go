@@ -23,8 +23,8 @@ import (
 type retriedRows struct {
 	// jobs has the ids of the jobs, and runs those of their runs. Rows of a series are in neither.
 	jobs, runs map[string]bool
-	// isIncomplete is set if there were too many jobs to look at all.
-	isIncomplete bool
+	// isIncomplete is set if there were too many jobs to look at all, and hasAny if one of those seen is a row.
+	isIncomplete, hasAny bool
 	// repeatsSucceeded is set for a rerun.
 	repeatsSucceeded bool
 	// series is the name of a series that has a failed or cancelled email, and failedSeriesMail the id of a failed one.
@@ -41,6 +41,7 @@ func (r *retryChange) findRetriedRows(ctx context.Context, pl *changePlan) (*ret
 	noteRow := withSearchLimit(func(j *heddlev1.Job) error {
 		headers := j.GetOptions().GetHeaders()
 		_, isRow := workfile.RowOf(headers)
+		rows.hasAny = rows.hasAny || isRow
 		switch {
 		case !isRow || j.GetLeftOut():
 		case headers[series.Header] == "":
@@ -97,7 +98,7 @@ func (r *retryChange) reviewFiles(ctx context.Context, pl *changePlan) error {
 		}
 	}
 	runs := slices.Sorted(maps.Keys(rows.runs))
-	if rows.isIncomplete {
+	if rows.isIncomplete && rows.hasAny {
 		pl.isUnchecked = true
 		r.p.say(fmt.Sprintf("only the first %s jobs were checked for rows of workflow files, which may have been edited, cancelled or excluded", numberText(maxJobsSearched)))
 	}

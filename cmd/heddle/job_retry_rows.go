@@ -64,10 +64,6 @@ func (r *retryChange) reviewCancelledRows(ctx context.Context, pl *changePlan) e
 		return nil // The user has asked for the cancelled rows.
 	}
 	rows, more, err := r.cancelledRows(ctx, pl)
-	if more && rows.count == 0 && !pl.isUnchecked {
-		pl.isUnchecked = true
-		r.p.sayf("only the first %s cancelled jobs were checked for rows of workflow files, which this retry may send", numberText(maxJobsSearched))
-	}
 	if err != nil || rows.count == 0 {
 		return err
 	}

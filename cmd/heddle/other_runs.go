@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"connectrpc.com/connect"
@@ -12,6 +13,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
 	"github.com/heddle-io/heddle/internal/rules/target"
 )
 
@@ -91,4 +93,26 @@ func (p *program) printWaiters(run *heddlev1.GetResponse) error {
 		defer fmt.Fprintf(p.stderr, "more runs are waiting for this run; showing only the first %d\n", maxRows)
 	}
 	return p.printBelow(g)
+}
+
+// unsuccessfulAwaitedRun returns a run that has failed or was cancelled, and has thereby ended a wait: the node n, or any
+// wait in n if that is a whole run. It returns nil if it finds none.
+func unsuccessfulAwaitedRun(ctx context.Context, e *dial.Engine, n node) *heddlev1.Workflow {
+	unsuccessful := []heddlev1.State{heddlev1.State_STATE_FAILED, heddlev1.State_STATE_CANCELLED}
+	filter := &heddlev1.JobFilter{WorkflowId: &n.workflow, Kind: new(builtin.EndedKind), States: unsuccessful}
+	waits, _, _ := jobPageReader(ctx, e, filter, false)(int32(maxRunsCompared), "") // advice is only an aid
+	for _, listed := range waits {
+		if n.number > 0 && n.number != listed.GetNode() {
+			continue
+		}
+		wait, _ := getJob(ctx, e, node{n.workflow, listed.GetNode()})
+		id, _, _ := strings.Cut(wait.GetTarget().GetId(), "/")
+		if id == "" {
+			continue
+		}
+		if other := runOrNil(ctx, e, id); slices.Contains(unsuccessful, other.GetState()) {
+			return other
+		}
+	}
+	return nil
 }

@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -145,5 +147,66 @@ func wantNone(t *testing.T, got said, text string) {
 	t.Helper()
 	if strings.Contains(got.out+got.err, text) {
 		t.Errorf("the output should not contain %q:\n%s%s", text, got.err, got.out)
+	}
+}
+
+func TestAdviceBeginsWithTheFailedRunThatWasAwaited(t *testing.T) {
+	t.Parallel()
+	s := newRepairScene(t)
+	works(t, s.worker)
+	awaited := s.runToEnd(s.part.Job(partArgs{1}))
+	wf := heddle.NewWorkflow("report")
+	wf.Add(s.part.Job(partArgs{})).After(wf.Add(heddle.Ended(awaited, heddle.EndedOptions{Name: "import"})))
+	waiting := s.runToEnd(wf)
+
+	const first = "first the run that it waited for: heddle "
+	s.want(s.line("show "+waiting+"/import"), exitDone, first)
+	_, advice, _ := strings.Cut(s.line("show "+waiting).out, first)
+	advice, _, _ = strings.Cut(advice, "\n")
+	repairAwaited, repairWaiting, _ := strings.Cut(advice, "; then: heddle ")
+	s.limit.Store(1)
+	s.want(s.line(repairAwaited), exitDone, "retried 1 job")
+	s.want(s.line("watch "+awaited), exitDone)
+	wantNone(t, s.line("show "+waiting), first)
+	s.want(s.line(repairWaiting), exitDone, "retried 1 job")
+	s.want(s.line("watch "+waiting), exitDone)
+}
+
+// The commands come from the manual. The run must finish, and nothing may run for the item that is given up.
+func TestFinishingARunWithoutOneItem(t *testing.T) {
+	t.Parallel()
+	s := newRepairScene(t)
+	s.limit.Store(41)
+	total := heddle.NewKind[heddle.None, int]("total")
+	total.Handle(s.worker, func(ctx context.Context, _ heddle.None) (sum int, _ error) {
+		for member, err := range s.part.AllResults(ctx, "customers") {
+			if err != nil {
+				return 0, err
+			}
+			sum += member.Value
+		}
+		return sum, nil
+	})
+	works(t, s.worker)
+	wf := heddle.NewWorkflow("bills")
+	customers := wf.Batch("customers")
+	for _, number := range []int32{41, 42} {
+		customer := customers.Batch(fmt.Sprint(number))
+		render := customer.Add(s.part.Job(partArgs{number}, heddle.JobOptions{Name: "render"}))
+		customer.Add(s.part.Job(partArgs{1}, heddle.JobOptions{Name: "charge"})).After(render)
+	}
+	wf.Add(total.Job(heddle.None{}, heddle.JobOptions{Name: "total"})).After(customers)
+	id := s.runToEnd(wf)
+
+	_, section, _ := strings.Cut(readFile(t, "../../docs/repairs.md"), "## One item can never succeed")
+	_, commands, _ := strings.Cut(section, "```sh\n")
+	commands, _, _ = strings.Cut(commands, "```")
+	for command := range strings.Lines(strings.ReplaceAll(commands, "RUN", id)) {
+		s.want(s.line(strings.TrimPrefix(command, "heddle ")), exitDone)
+	}
+	s.want(s.line("watch "+id), exitDone)
+	sum, err := total.ResultOf(t.Context(), s.client.Run(id), "total")
+	if calls := s.calls.Load(); err != nil || sum != 41+1 || calls != 3 {
+		t.Errorf("the total is %d after %d calls, want 42 after 3: %v", sum, calls, err)
 	}
 }

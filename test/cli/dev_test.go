@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/heddle-io/heddle/internal/test/await"
+	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/test/porttest"
 	"github.com/heddle-io/heddle/test/harness"
 )
@@ -100,6 +101,7 @@ func TestDev(t *testing.T) {
 	realFlags := []string{"--smtp-addr", server, "--smtp-security", "none", "--smtp-from", "news@example.com"}
 
 	d := startDev(t, dir, "--session-ttl", "1s", "--allow-exec", "echo=/bin/echo")
+	pgtest.Exec(t, d.find(`Its database is at (\S+)`), "SELECT FROM heddle.heddle_jobs")
 	wantSaid(t, d.url, mail+"--wait", exitDone, "catches these emails and does not send them")
 	wantSaid(t, d.url, `submit exec program=echo args:=["passed"] --wait`, exitDone, "passed")
 	wantSaid(t, d.url, "run ../../examples/files/offer.yaml", exitUsage, "start heddle dev with --allow-run /", "nothing was submitted")

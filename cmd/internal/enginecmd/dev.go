@@ -21,8 +21,8 @@ type Companion interface {
 	Flags(fs *flag.FlagSet)
 	// Prepare checks them before anything starts. It returns where the data go: dir, or a directory in it.
 	Prepare(c engine.Config, dir string) (string, error)
-	// Run is called when the engine is ready at url. The engine stops after Run has returned.
-	Run(ctx context.Context, url string, log *slog.Logger) error
+	// Run is called when the engine is ready at url, on the database at postgresURL. The engine stops after Run has returned.
+	Run(ctx context.Context, url, postgresURL string, log *slog.Logger) error
 }
 
 // dev runs an engine and a Postgres of its own until ctx ends.

@@ -99,7 +99,7 @@ func (p program) engine(ctx context.Context, c engine.Config, embedded string) e
 	if p.companion == nil {
 		p.greet(c, e.URL(), embedded)
 	} else {
-		worker.Go(func() { fail(p.companion.Run(ctx, local(e.URL()), c.Logger)) })
+		worker.Go(func() { fail(p.companion.Run(ctx, local(e.URL()), embedded, c.Logger)) })
 	}
 	if c.Demo != nil {
 		worker.Go(func() {
