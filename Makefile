@@ -36,17 +36,18 @@ RACE_FLAGS := -race -gcflags=all=-dwarf=false $(TEST_FLAGS)
 # These modules need other versions of Heddle's dependencies, so building one of them compiles most of Heddle again.
 COSTLY_MODULES := bench test/drivers test/newest
 OTHER_MODULES := . test examples/shop flowcheck tools
-# The inputs and outputs of the generators.
-GENERATED := proto queries schema/*.sql sqlc.yaml tools/go.mod tools/rowgen tools/sqlflags engine/tables/flags.go engine/model/flow.go dag/dag.go \
-	tools/tsgen tools/verify-generated.sh internal/gen \
+# The inputs and outputs of the generators for SQL, and of those for the API.
+GENERATED_SQL := queries schema/*.sql sqlc.yaml tools/go.mod tools/rowgen tools/sqlflags engine/tables/flags.go engine/model/flow.go dag/dag.go \
+	tools/verify-generated.sh internal/gen/db internal/gen/server
+GENERATED_API := proto tools/go.mod tools/tsgen tools/verify-generated.sh internal/gen/heddle \
 	engine/admin/ui/src/gen/api.ts sdk/typescript/buf.gen.yaml sdk/typescript/package-lock.json sdk/typescript/src/gen
 # "make -n" would run a line that names $(MAKE) directly, and tools/if-changed.sh would record the dry run as a success.
 SUBMAKE := $(MAKE)
 TYPESCRIPT := sdk/typescript
 UI := engine/admin/ui
 
-.PHONY: help build release image test test-race test-system test-typescript lint verify verify-generated test-all test-large test-packaging \
-	test-mutants test-libraries test-postgres cross-build race vulncheck flakes fuzz node-modules tools generate ui screenshots bench bench-node soak endurance chaos
+.PHONY: help build release image test test-race test-system test-typescript lint verify verify-generated verify-sql verify-api test-all test-large test-packaging \
+	test-mutants test-libraries test-postgres cross-build race vulncheck flakes fuzz node-modules tools sql-tools api-tools generate generate-sql ui screenshots bench bench-node soak endurance chaos
 
 help: ## list the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -118,7 +119,8 @@ flakes: ## run "make test" RUNS=10 times, shuffled and on BUSY processors, and c
 fuzz: ## run each fuzz target for FUZZTIME=2m
 	tools/fuzz.sh $(FUZZTIME)
 
-GOLANGCI_LINT := golangci-lint run --allow-parallel-runners -c $(CURDIR)/.golangci.yml ./...
+# The linter's cache has absolute paths, but finds its entries by content, so checkouts must not share it.
+GOLANGCI_LINT := GOLANGCI_LINT_CACHE=$(CURDIR)/tmp/golangci-lint golangci-lint run --allow-parallel-runners -c $(CURDIR)/.golangci.yml ./...
 
 lint: node-modules ## run the linters of Go, TypeScript and Python, and flowcheck on the examples (needs golangci-lint, Node 20.19, ruff and mypy)
 	for module in $(OTHER_MODULES); do (cd $$module && $(GOLANGCI_LINT)) || exit; done
@@ -133,21 +135,29 @@ lint: node-modules ## run the linters of Go, TypeScript and Python, and flowchec
 	cd bench/node && npm ci --silent --ignore-scripts && npm run --silent check && npm run --silent lint
 
 # The generators run for seconds, so optimizing them would take longer than it saves.
-tools: ## build the pinned generators into bin/ (sqlc takes some minutes)
-	cd tools && GOGC=400 CGO_CFLAGS=-O0 $(GO) build -gcflags='all=-N -l -dwarf=false' -ldflags=-s -o $(BIN)/ \
-		github.com/sqlc-dev/sqlc/cmd/sqlc github.com/bufbuild/buf/cmd/buf \
-		google.golang.org/protobuf/cmd/protoc-gen-go connectrpc.com/connect/cmd/protoc-gen-connect-go ./tsgen ./rowgen ./sqlflags
+BUILD_TOOLS := GOGC=400 CGO_CFLAGS=-O0 $(GO) build -C tools -gcflags='all=-N -l -dwarf=false' -ldflags=-s -o $(BIN)/
 
-generate: tools node-modules ## regenerate internal/gen and sdk/typescript/src/gen from proto/, schema/ and queries/
+tools: sql-tools api-tools ## build the pinned generators into bin/ (sqlc takes some minutes)
+
+sql-tools:
+	$(BUILD_TOOLS) github.com/sqlc-dev/sqlc/cmd/sqlc ./rowgen ./sqlflags
+
+api-tools:
+	$(BUILD_TOOLS) github.com/bufbuild/buf/cmd/buf google.golang.org/protobuf/cmd/protoc-gen-go connectrpc.com/connect/cmd/protoc-gen-connect-go ./tsgen
+
+generate: api-tools node-modules ## regenerate internal/gen and sdk/typescript/src/gen from proto/, schema/ and queries/
 	cd proto && PATH=$(BIN):$$PATH $(BIN)/buf generate
 	cd $(TYPESCRIPT) && $(BIN)/buf generate
-	$(BIN)/sqlc generate
-	$(BIN)/sqlflags internal/gen/db
-	$(BIN)/rowgen internal/gen/db
+	tools/if-changed.sh generated:sql '$(GENERATED_SQL)' || $(SUBMAKE) generate-sql
 	$(GO) test ./engine/admin -run TestThePageHasTheTables -update
 	$(GO) test ./cmd/heddle -run TestTheReferenceIsFresh -update
 	$(GO) test ./internal/release -update
-	tools/if-changed.sh generated '$(GENERATED)' tools/verify-generated.sh $(BIN)
+	$(SUBMAKE) verify-generated
+
+generate-sql: sql-tools
+	$(BIN)/sqlc generate
+	$(BIN)/sqlflags internal/gen/db
+	$(BIN)/rowgen internal/gen/db
 
 ui: ## build the admin page into engine/admin/dist (needs Node 20 and npm)
 	cd engine/admin/ui && npm ci && npm run build && npm test
@@ -157,12 +167,18 @@ screenshots: ## make the pictures of the README and the manual from the examples
 	HEDDLE_TOOLS=required HEDDLE_SCREENSHOTS=$(CURDIR)/tmp/screenshots $(GO) test -C test $(TEST_FLAGS) -count=1 -run '^TestPicturesOf' ./admin
 	for name in stages workflow timeline preview jobs overview; do cp tmp/screenshots/manual-$$name.png docs/$$name.png || exit; done
 
-verify: node-modules ## check the API against the releases, that generated code and the admin page are fresh, and that go.mod is tidy
-	tools/if-changed.sh generated '$(GENERATED)' $(SUBMAKE) verify-generated
+verify: node-modules verify-generated ## check the API against the releases, that generated code and the admin page are fresh, and that go.mod is tidy
 	tools/verify.sh $(OTHER_MODULES) $(COSTLY_MODULES)
 
-verify-generated: tools node-modules
-	tools/verify-generated.sh $(BIN)
+verify-generated:
+	tools/if-changed.sh generated:sql '$(GENERATED_SQL)' $(SUBMAKE) verify-sql
+	tools/if-changed.sh generated:api '$(GENERATED_API)' $(SUBMAKE) verify-api
+
+verify-sql: sql-tools
+	tools/verify-generated.sh $(BIN) sql
+
+verify-api: api-tools node-modules
+	tools/verify-generated.sh $(BIN) api
 
 SHORT_PEERS = heddle,heddle-three,restate,dbos
 LONG = row100,replies100,wide1000,agent200

@@ -1,6 +1,6 @@
 #!/bin/sh
 # if-changed.sh NAME 'PATH...' COMMAND... runs an expensive check, unless it has already passed for exactly these files.
-# tools/checksums.txt records that. With FORCE=1, the check always runs.
+# tools/checksums.txt records that. With FORCE=1, the check always runs. Without a command, it fails if the check would run.
 set -euf # git expands the patterns, also in subdirectories
 cd "$(dirname "$0")/.."
 name=$1 paths=$2
@@ -16,14 +16,15 @@ checksum() {
 }
 
 sum=$(checksum)
-if grep -qxF "$name $sum" $records; then
-	if [ "${FORCE:-}" != 1 ]; then
-		echo "$name: its files are unchanged since it last passed"
-		exit 0
-	fi
-	exec "$@"
+if grep -qxF "$name $sum" $records && [ "${FORCE:-}" != 1 ]; then
+	echo "$name: its files are unchanged since it last passed"
+	exit 0
 fi
+[ $# -gt 0 ] || exit 1
 "$@"
+if grep -qxF "$name $sum" $records; then
+	exit 0
+fi
 updated=$(awk -v name="$name" '$1 != name' $records && echo "$name $sum")
 echo "$updated" | LC_ALL=C sort >$records
 echo "$name: passed; commit $records, so that this check is not repeated"
