@@ -15,12 +15,26 @@ concurrency:
 
 jobs:
   test:
-    name: ${{ matrix.targets || 'ci' }}
+    name: ${{ matrix.targets }}
     strategy:
       fail-fast: false
       matrix:
-        # Without a target, .ci/run runs the checks of every change. The other targets are the rest of "make test-all", and more.
-        targets: ["", test-large, test-mutants, test-packaging, test-libraries, test-postgres, cross-build, FORCE=1 verify lint, race, vulncheck]
+        targets:
+          # the checks that .ci/run runs without arguments
+          - test
+          - test-race
+          - test-system
+          - test-typescript
+          - FORCE=1 verify lint
+          # the rest of "make test-all", and more
+          - test-large
+          - test-mutants
+          - test-packaging
+          - test-libraries
+          - test-postgres
+          - cross-build
+          - race
+          - vulncheck
     runs-on: ubuntu-latest
     timeout-minutes: 90
     # .ci/run installs packages of Debian, as root.
