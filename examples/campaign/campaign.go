@@ -114,8 +114,7 @@ func (s shop) addOffers(ctx context.Context, campaign string) error {
 	return nil
 }
 
-// addReminders adds a job for each customer who got the offer. Under a rate limit, also omit the buyers here,
-// because a skipped job counts against the limit.
+// addReminders adds a job for each customer who got the offer.
 func addReminders(ctx context.Context, campaign string) error {
 	heddle.Then(ctx).AddSeq(func(yield func(heddle.Job, error) bool) {
 		for offer, err := range Send.AllResults(ctx, "offers") {

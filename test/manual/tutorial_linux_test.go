@@ -39,6 +39,12 @@ func TestTutorials(t *testing.T) {
 		reader.Follow(read(t, "tutorial.md"))
 	})
 
+	t.Run("README", func(t *testing.T) {
+		t.Parallel()
+		_, firstWorkflow, _ := strings.Cut(read(t, "../README.md"), "## A first workflow")
+		goReader(t, bin, "readme").Follow(firstWorkflow)
+	})
+
 	t.Run("batches", func(t *testing.T) {
 		t.Parallel()
 		goReader(t, bin, "batches").Follow(read(t, "workflows.md"))
