@@ -42,7 +42,9 @@ func TestTutorials(t *testing.T) {
 	t.Run("README", func(t *testing.T) {
 		t.Parallel()
 		_, firstWorkflow, _ := strings.Cut(read(t, "../README.md"), "## A first workflow")
-		goReader(t, bin, "readme").Follow(firstWorkflow)
+		// The test's engine has another address.
+		onOwnEngine := strings.NewReplacer(`{"http://127.0.0.1:7400"}`, `{os.Getenv("HEDDLE_ENGINE")}`, "\t\"log\"\n", "\t\"log\"\n\t\"os\"\n")
+		goReader(t, bin, "readme").Follow(onOwnEngine.Replace(firstWorkflow))
 	})
 
 	t.Run("batches", func(t *testing.T) {
