@@ -38,7 +38,7 @@ COSTLY_MODULES := bench test/drivers test/newest
 OTHER_MODULES := . test examples/shop flowcheck tools
 # The inputs and outputs of the generators for SQL, and of those for the API.
 GENERATED_SQL := queries schema/*.sql sqlc.yaml tools/go.mod tools/rowgen tools/sqlflags engine/tables/flags.go engine/model/flow.go dag/dag.go \
-	tools/verify-generated.sh internal/gen/db internal/gen/server
+	internal/gen/heddle/v1/common.pb.go internal/gen/heddle/v1/schedule.pb.go tools/verify-generated.sh internal/gen/db internal/gen/server
 GENERATED_API := proto tools/go.mod tools/tsgen tools/verify-generated.sh internal/gen/heddle \
 	engine/admin/ui/src/gen/api.ts sdk/typescript/buf.gen.yaml sdk/typescript/package-lock.json sdk/typescript/src/gen
 # "make -n" would run a line that names $(MAKE) directly, and tools/if-changed.sh would record the dry run as a success.

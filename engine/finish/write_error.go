@@ -35,8 +35,8 @@ func (f *flusher) noteResult(err error, commitsBefore int64) {
 // WriteError returns the error of a flusher that is blocked by a full or failing disk in Postgres, or by a lock, and
 // otherwise nil. A small test write detects neither: it fits into a cached page, and locks no partition and no row.
 //
-// A lock counts only while no other flusher commits. Even a lock on one row then blocks all outcomes, because they wait
-// behind the same transaction.
+// A lock counts only while no other flusher commits. It may be on a single row, because all outcomes of a flusher wait
+// behind its transaction, and by default there is only one flusher.
 func (c *Completer) WriteError() error {
 	for _, f := range c.flushers {
 		failed := f.writeError.Load()
