@@ -16,6 +16,7 @@ type Part func(config func(into any) error) error
 const (
 	EnginePart = "engine"
 	WorkerPart = "worker"
+	ClientPart = "client"
 )
 
 const (
@@ -35,7 +36,7 @@ func Main(own map[string]Part) {
 	if name == "" {
 		return
 	}
-	part := map[string]Part{EnginePart: playEngine, WorkerPart: playWorker}[name]
+	part := map[string]Part{EnginePart: playEngine, WorkerPart: playWorker, ClientPart: playClient}[name]
 	if part == nil {
 		part = own[name]
 	}
