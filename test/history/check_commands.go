@@ -133,7 +133,10 @@ func (c *checker) readRestart(reached map[*node]bool) {
 			n.mayBeHeld = n.mayBeHeld || n.isReleased // only a node's first start follows nothing but its own dependencies
 			n.progress = n.afterRestart(keepsDependencies)
 			n.mayBegin, n.isRetried = false, false
-			n.repairState = repairState{mayBeHeld: n.mayBeHeld, hasEverStarted: n.hasEverStarted, isNamed: c.action == actRerun && n.isObsolete(afterStep)}
+			n.repairState = repairState{
+				mayBeHeld: n.mayBeHeld, hasEverStarted: n.hasEverStarted, isNamed: c.action == actRerun && n.isObsolete(afterStep),
+				isRetriedWithSource: n.isRetriedWithSource && n.before.state == heddle.StateBlocked, // the restart does not change such a step
+			}
 			n.needsNewKey = n.needsNewKey || c.action == actRerun
 			if n.typ == typeFlow && !n.needsNewKey {
 				n.key = ""
