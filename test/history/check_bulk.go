@@ -54,15 +54,18 @@ func (c *checker) isRepaired(n *node) bool { return slices.Contains(c.repaired, 
 func (n *node) isRepeated() bool { return n.wasReopened() && !n.after.isFinished() }
 
 func (c *checker) checkTrial() {
-	hasFailed := false
+	var hasFailed, mayHaveFailed bool
 	for _, number := range c.trial.tried {
 		n := c.byNumber[number]
 		hasFailed = hasFailed || n.after.needsRepair()
+		// The tried job may be the flow's call, which is cancelled if the flow is skipped as obsolete.
+		mayHaveFailed = mayHaveFailed || (n.typ == typeFlow && n.after.outcome() == heddle.Skipped)
 		if c.trial.isRunning && n.outer.isWithin(func(b *node) bool { return b.after.isFinished() }) {
 			c.report(guaranteeBulk, n, "is on trial, but a batch around it has finished")
 		}
 	}
-	if !c.trial.isRunning && c.action != actStopTrial && hasFailed != c.trial.isStopped {
+	isExplained := hasFailed == c.trial.isStopped || (mayHaveFailed && c.trial.isStopped)
+	if !c.trial.isRunning && c.action != actStopTrial && !isExplained {
 		c.report(guaranteeBulk, c.nodes[rootNumber], "has a trial with failed=%t, but an operation with stopped=%t", hasFailed, c.trial.isStopped)
 	}
 }
