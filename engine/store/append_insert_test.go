@@ -46,6 +46,7 @@ func variedItems(items int) (chunk model.Chunk) {
 }
 
 func TestCopiedAdditionsHaveTheSameRowsAsInsertedOnes(t *testing.T) {
+	t.Parallel()
 	const items = 1000 // their jobs fill several messages of a COPY
 	queries := map[string]string{
 		"batches":  `SELECT (to_jsonb(t) - 'workflow_id' - 'started_at')::text || (started_at IS NULL) FROM batches t ORDER BY node`,
@@ -82,6 +83,7 @@ func TestCopiedAdditionsHaveTheSameRowsAsInsertedOnes(t *testing.T) {
 
 // COPY is not part of the transaction's last round trip, but a failure there must still undo it.
 func TestCopiedAdditionIsAtomic(t *testing.T) {
+	t.Parallel()
 	scene := newUploadScene(t)
 	scene.s.thresholds.MinJobsToCopy = 1
 	_, err := scene.s.mainPool.Exec(t.Context(), `

@@ -10,6 +10,7 @@ import (
 // Leaders of earlier releases store and look for a job's key as that of an outsider. Whichever leads during
 // two attempts, the nodes are added once.
 func TestKeyOfAJobDuringAnUpgrade(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	row := submitOne(t, s, graphOf([]model.NewNode{job("a"), job("b")})).Ready[0]
 	lease := &fsm.Lease{Job: row.Job, Turn: row.Turn}

@@ -79,6 +79,7 @@ func (u *uploadScene) storedParts() int64 {
 }
 
 func TestBatchWaitsForItsParts(t *testing.T) {
+	t.Parallel()
 	u := newUploadScene(t)
 	u.check(u.add("k", u.upload([]string{"", ""}, []string{"a"})))
 	_, err := u.s.Seal(t.Context(), u.reign, u.id, 1)
@@ -102,6 +103,7 @@ func TestBatchWaitsForItsParts(t *testing.T) {
 }
 
 func TestRepeatedAdditionDiscardsItsParts(t *testing.T) {
+	t.Parallel()
 	u := newUploadScene(t)
 	u.check(u.add("k", u.upload([]string{"a"}, []string{"b"})))
 	u.check(u.add("k", u.upload([]string{"a", "b"})))
@@ -114,6 +116,7 @@ func TestRepeatedAdditionDiscardsItsParts(t *testing.T) {
 }
 
 func TestCancelReachesPartsThatHaveNotJoined(t *testing.T) {
+	t.Parallel()
 	u := newUploadScene(t)
 	u.check(u.add("k", u.upload([]string{"", ""})))
 	_, err := u.s.Cancel(t.Context(), u.reign, u.id, dag.Root, false, leasesOf())
@@ -127,6 +130,7 @@ func TestCancelReachesPartsThatHaveNotJoined(t *testing.T) {
 }
 
 func TestInvalidUploadAddsNothing(t *testing.T) {
+	t.Parallel()
 	u := newUploadScene(t)
 	u.check(u.add("first", model.Chunk{Nodes: []model.NewNode{storetest.Named("taken", storetest.Job("item"))}}))
 	incomplete := u.upload([]string{""})
@@ -146,6 +150,7 @@ func TestInvalidUploadAddsNothing(t *testing.T) {
 }
 
 func TestOnlyAbandonedUploadsAreRemoved(t *testing.T) {
+	t.Parallel()
 	u := newUploadScene(t)
 	u.upload([]string{"abandoned"})
 	u.check(u.add("k", u.upload([]string{"accepted"})))

@@ -11,6 +11,7 @@ import (
 
 // The running job h has the number job. After StopAwaiting, no waiter may be left that it blocks.
 func TestLongAttemptsThatDelayARepair(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	for _, c := range []struct {

@@ -22,6 +22,7 @@ import (
 // the connection; neither is an acknowledgement. Only a COMMIT that was
 // replicated answers, and the job is there once.
 func TestSubmitCommitInDoubt(t *testing.T) {
+	t.Parallel()
 	server := pgtest.Server(t, true, nil)
 	ctx := context.Background()
 	if err := schema.Migrate(ctx, server.DSN(), ""); err != nil {
@@ -168,6 +169,7 @@ func TestSubmitCommitInDoubt(t *testing.T) {
 // TestSubmitAfterItsConnectionsWereKilled: what was certainly not written is
 // written on a new connection.
 func TestSubmitAfterItsConnectionsWereKilled(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	ctx := context.Background()
 	for range 3 {
@@ -185,6 +187,7 @@ func TestSubmitAfterItsConnectionsWereKilled(t *testing.T) {
 // TestSubmitOnReadOnlySessions: sessions that cannot write any more are replaced, and
 // the submission that has met one is written.
 func TestSubmitOnReadOnlySessions(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	ctx := context.Background()
 	submitOne(t, s, lone("mail"))

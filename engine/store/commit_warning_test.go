@@ -22,6 +22,7 @@ func warnAtCommit(t *testing.T, s *opened, table string) {
 
 // A submission that joins a run is not acknowledged on a doubtful COMMIT (C11). It is submitted again.
 func TestAJoinInDoubtIsRepeated(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	withKey := func() model.Submission {
 		sub := lone("mail")

@@ -16,6 +16,7 @@ import (
 
 // What says nothing about the data is tried again; what does is isolated.
 func TestTransient(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		err  error
 		want bool
@@ -50,6 +51,7 @@ func refuse(t *testing.T, s *opened, id uid.Workflow, body string) {
 // A damaged row fails its own item: before anything is written, by failing the
 // flush, which its caller divides; afterwards, with an answer of its own.
 func TestFlushIsolatesADamagedRow(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	bad := submitOne(t, s, graphOf([]model.NewNode{job("a"), job("b")})).Ready[0]
@@ -77,6 +79,7 @@ func TestFlushIsolatesADamagedRow(t *testing.T) {
 
 // Rows that never stand still are not the fault of a report: it is tried again.
 func TestFlushOfMovingRowsIsTriedAgain(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	row := submitOne(t, s, lone("mail")).Ready[0]

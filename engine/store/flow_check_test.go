@@ -27,6 +27,7 @@ func roundOf(t *testing.T, writes int32, calls ...*heddlev1.Call) model.Round {
 
 // The store refuses a round that would damage the history, by the short way of a step and by the long one.
 func TestRoundsAreCheckedAgainstTheirHistory(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	reopened := endedStep(0, "pay", "")
@@ -63,6 +64,7 @@ func TestRoundsAreCheckedAgainstTheirHistory(t *testing.T) {
 
 // A flow that gets further forgets its lost workers, and that it was cut off. Otherwise each of its rounds would have to run alone.
 func TestProgressForgetsLosses(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	for name, progress := range map[string]func(f *playedFlow){

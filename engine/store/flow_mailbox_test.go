@@ -33,6 +33,7 @@ func (f *playedFlow) pile(messages int) {
 
 // An engine of an earlier release looks for unread messages under the id of the run.
 func TestMailboxIsSharedOnlyAtItsLevel(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	f := playFlow(t, s, newReign(t, s))
 	f.post("s", "1")
@@ -46,6 +47,7 @@ func TestMailboxIsSharedOnlyAtItsLevel(t *testing.T) {
 
 // Retention spares the unread messages of a chain until its last run goes, whether it drops whole days or single runs.
 func TestRetainOfMailboxes(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	shareMailboxes(t, s)

@@ -118,6 +118,7 @@ const (
 
 // What happens between the read of a round and its write is seen under the lock.
 func TestRoundsMeetOtherEvents(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	child, mail := &heddlev1.Awaited{Nodes: []int32{2}}, &heddlev1.Awaited{Signals: []string{"s"}}
@@ -293,6 +294,7 @@ func TestRoundsMeetOtherEvents(t *testing.T) {
 
 // Ends that need no read share a transaction with steps. One of them that is outdated holds back no other.
 func TestPlainRoundsTogether(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	var flows [4]*playedFlow
@@ -318,6 +320,7 @@ func TestPlainRoundsTogether(t *testing.T) {
 
 // Retention removes all that a flow has stored, whether it drops the whole day or an open flow keeps that.
 func TestRetainOfFlows(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	const stored = `SELECT (SELECT count(*) FROM calls WHERE workflow_id = $1) + (SELECT count(*) FROM flows WHERE workflow_id = $1) + (SELECT count(*) FROM messages WHERE workflow_id = $1)`
@@ -351,6 +354,7 @@ func TestRetainOfFlows(t *testing.T) {
 }
 
 func TestARerunDoesNotReviveAContinuedRun(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	f := playFlow(t, s, newReign(t, s))
 	f.flush(f.item(model.EndSucceeded, model.Round{ContinueArgs: []byte("1")}))

@@ -23,6 +23,7 @@ import (
 // A flush that corrects what its caller took for granted leaves the items alone:
 // in doubt, the very same are flushed again.
 func TestFlushKeepsItsItems(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	item := finish(submitOne(t, s, lone("mail")).Ready[0], model.EndSucceeded)
@@ -35,6 +36,7 @@ func TestFlushKeepsItsItems(t *testing.T) {
 }
 
 func TestFlushCountsAttempts(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	row := submitOne(t, s, lone("mail")).Ready[0]
@@ -103,6 +105,7 @@ func TestFlushCountsAttempts(t *testing.T) {
 // The number of an attempt stops at the largest there is: such a job can end, be
 // retried by hand and end again.
 func TestFlushAfterTheLargestAttempt(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	alone := submitOne(t, s, lone("mail"))
@@ -125,6 +128,7 @@ func TestFlushAfterTheLargestAttempt(t *testing.T) {
 }
 
 func TestFlushExpiredCountsNoAttempt(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	row := submitOne(t, s, lone("mail")).Ready[0]
@@ -137,6 +141,7 @@ func TestFlushExpiredCountsNoAttempt(t *testing.T) {
 }
 
 func TestFlushLargeResults(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	large := bytes.Repeat([]byte("x"), tables.PayloadThreshold+1)
@@ -167,6 +172,7 @@ func TestFlushLargeResults(t *testing.T) {
 // Two reports of one job in one flush: one end is written, the other is told
 // apart from it by its turn or its outcome.
 func TestFlushTwoReportsOfOneJob(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	for _, sub := range []model.Submission{lone("a"), graphOf([]model.NewNode{job("a"), job("b")})} {
@@ -200,6 +206,7 @@ func leasesOf(nodes ...int32) Leases {
 
 // A failed attempt is written before its lease leaves the log. A command in between finds a job that waits.
 func TestCommandsBehindAFailedAttempt(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	for _, sub := range []model.Submission{lone("a"), graphOf([]model.NewNode{job("a")})} {
@@ -222,6 +229,7 @@ func TestCommandsBehindAFailedAttempt(t *testing.T) {
 
 // A job that was told to cancel and then fails an attempt does not run again.
 func TestFlushRetryOfCancelledEnds(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	ctx := context.Background()
@@ -244,6 +252,7 @@ func TestFlushRetryOfCancelledEnds(t *testing.T) {
 }
 
 func TestReleaseStartsTheClocks(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	slow := job("b")
@@ -284,6 +293,7 @@ func TestReleaseStartsTheClocks(t *testing.T) {
 }
 
 func TestFlushReturnedGraph(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	ctx := context.Background()
@@ -407,6 +417,7 @@ func TestFlushReturnedGraph(t *testing.T) {
 
 // Two members of a batch end in two flushes: the batch ends once (good_job 832).
 func TestFlushLastMembersSideBySide(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	for range 20 {

@@ -52,6 +52,7 @@ func (e *storeEngine) checkTimes(t *testing.T, dueInHours int) {
 
 // Each way in which a job of a graph becomes ready applies the same delay and time limits.
 func TestEveryReleaseAppliesTheSameTimes(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	for _, c := range []struct {
@@ -98,6 +99,7 @@ func TestEveryReleaseAppliesTheSameTimes(t *testing.T) {
 
 // However a wait ends, it frees no place, because it has taken none.
 func TestWaitsDoNotRaiseConcurrency(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	e := &storeEngine{ctx: t.Context(), s: s, reign: newReign(t, s)}
 	for _, events := range []string{"z+", "z-", "c:z", "z- d:z", "z- r:z z+"} {
@@ -127,6 +129,7 @@ func statementsOfCase(t *testing.T, s *opened, reign model.Reign, c dagtest.Case
 }
 
 func TestOrderCostsASuccessfulRunNoStatement(t *testing.T) {
+	t.Parallel()
 	s := openTracedStore(t)
 	reign := newReign(t, s)
 	c := dagtest.Case{
@@ -141,6 +144,7 @@ func TestOrderCostsASuccessfulRunNoStatement(t *testing.T) {
 }
 
 func TestLongChainsAreNotLoadedLevelByLevel(t *testing.T) {
+	t.Parallel()
 	s := openTracedStore(t)
 	reign := newReign(t, s)
 	const length, maxStatements = 1000, 200
@@ -160,6 +164,7 @@ func TestLongChainsAreNotLoadedLevelByLevel(t *testing.T) {
 
 // An engine of release 0.7.0 would never start a waiter, so the old rules apply while one may lead.
 func TestOldRulesApplyBelowTheLevel(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	s.config.Level = func() ability.Level { return ability.Order - 1 }
 	e := &storeEngine{ctx: t.Context(), s: s, reign: newReign(t, s)}
@@ -174,6 +179,7 @@ func TestOldRulesApplyBelowTheLevel(t *testing.T) {
 }
 
 func TestDowngradeIsRefusedWhileJobsDependOnTheOrder(t *testing.T) {
+	t.Parallel()
 	dsn := enginetest.Database(t)
 	s, err := openAt(t.Context(), pg.Config{DSN: dsn})
 	if err != nil {
@@ -207,6 +213,7 @@ func TestDowngradeIsRefusedWhileJobsDependOnTheOrder(t *testing.T) {
 }
 
 func TestRetryOfAStoppingStandaloneJob(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	row := submitOne(t, s, lone("a")).Ready[0]
@@ -229,6 +236,7 @@ func TestRetryOfAStoppingStandaloneJob(t *testing.T) {
 
 // A job has added another one, which is running when a retry with downstream restarts the first.
 func TestReplacedJobNeitherRestartsNorAdds(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	oneJob := func() *model.Chunk { return &model.Chunk{Nodes: []model.NewNode{job("added")}} }
@@ -264,6 +272,7 @@ func TestReplacedJobNeitherRestartsNorAdds(t *testing.T) {
 
 // A flush moves all its jobs to the history before the rules see the first report. The lists of open work must still have them.
 func TestReportsOfOneFlushStayVisibleToWaiters(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	for _, c := range []struct {

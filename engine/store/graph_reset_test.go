@@ -95,6 +95,7 @@ func (b *largeBatch) retry(want int) {
 }
 
 func TestResetInSteps(t *testing.T) {
+	t.Parallel()
 	t.Run("a retry omits what has failed since", func(t *testing.T) {
 		b := newLargeBatch(t)
 		b.retry(6)
@@ -144,6 +145,7 @@ func TestResetInSteps(t *testing.T) {
 
 // The flow stays open until a cascade has cancelled its batch. It must not run or lose its mark in the meantime.
 func TestAnObsoleteFlowWithALargeBatchIsNeverReady(t *testing.T) {
+	t.Parallel()
 	const order, refund, firstPayout, payouts = 1, 2, 4, 3
 	s := openStore(t)
 	b := &largeBatch{t: t, s: s, reign: newReign(t, s), id: newID()}
@@ -190,6 +192,7 @@ func TestAnObsoleteFlowWithALargeBatchIsNeverReady(t *testing.T) {
 }
 
 func TestARetryCountsTheJobsOfALargeObsoleteBatch(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	for _, limit := range []int32{0, 2} {

@@ -13,6 +13,7 @@ import (
 )
 
 func TestWhichCommandsWaitForChunks(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	type send func(ctx context.Context, id uid.Workflow, batch, job dag.ID) error
@@ -82,6 +83,7 @@ func TestWhichCommandsWaitForChunks(t *testing.T) {
 }
 
 func TestAJobThatAwaitsItsResetHasNoResult(t *testing.T) {
+	t.Parallel()
 	b := newLargeBatch(t)
 	b.end(largeBatchJobs, model.EndSucceeded)
 	wantFinished := func(when string, want ...int32) {
@@ -119,6 +121,7 @@ func TestAJobThatAwaitsItsResetHasNoResult(t *testing.T) {
 }
 
 func TestASkippedJobThatAwaitsItsResetHasNotFinished(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	scene := newRetryScene(t, s, reign, "x B(a b c d)<x", "x-", 2)
@@ -130,6 +133,7 @@ func TestASkippedJobThatAwaitsItsResetHasNotFinished(t *testing.T) {
 }
 
 func TestACancellationByTagWaitsForRunsWithoutThatTag(t *testing.T) {
+	t.Parallel()
 	b := newLargeBatch(t)
 	b.retry(6)
 	byTag := &heddlev1.Selection{Filter: &heddlev1.JobFilter{Tag: new("customer/1")}, TaggedWorkflows: true}
@@ -140,6 +144,7 @@ func TestACancellationByTagWaitsForRunsWithoutThatTag(t *testing.T) {
 }
 
 func TestOnlyALargeBatchThatFailsFastHoldsItsRun(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	for limit, wantHeld := range map[int32]bool{3: true, 4: false} {
@@ -155,6 +160,7 @@ func TestOnlyALargeBatchThatFailsFastHoldsItsRun(t *testing.T) {
 }
 
 func TestAPartialRetryOfABatchThatHasFailedFast(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	for _, limit := range []int32{0, 2} {

@@ -214,6 +214,7 @@ func groupsOfEvents() map[string]groupCase {
 
 // No statement of a group may run once for each item.
 func TestGroupsShareTheirStatements(t *testing.T) {
+	t.Parallel()
 	s := openTracedStore(t)
 	reign := newReign(t, s)
 	for _, cases := range []map[string]groupCase{groupsOfRounds(), groupsOfJobs(), groupsOfEvents()} {

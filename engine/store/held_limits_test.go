@@ -13,6 +13,7 @@ import (
 )
 
 func TestWhichWaitsAReleaseMakesDue(t *testing.T) {
+	t.Parallel()
 	const since, now = 100, 200
 	receive := func(dueUs int64) *heddlev1.Call {
 		return &heddlev1.Call{Type: heddlev1.CallType_CALL_TYPE_RECEIVE, DueUs: dueUs}

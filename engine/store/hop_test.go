@@ -70,6 +70,7 @@ func (f *playedFlow) takeReadAhead(epoch, session uint64, turn int32) *heddlev1.
 
 // In each case, something happens that the leader does not hear of. The hop must fail its check, and decide again.
 func TestAHopChecksWhatItAssumes(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	const unread = `SELECT count(*) FROM messages WHERE taken_by IS NULL`
@@ -131,6 +132,7 @@ func TestAHopChecksWhatItAssumes(t *testing.T) {
 
 // Nothing checks the state that goes with a lease, so it must be gone after any change of the run.
 func TestOnlyACurrentStateGoesWithALease(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	f := playFlow(t, s, reign)
@@ -175,6 +177,7 @@ func TestOnlyACurrentStateGoesWithALease(t *testing.T) {
 
 // A hop may be slow to complete its entry, while a later transaction of the run has already ended.
 func TestALateHopLeavesNoEntry(t *testing.T) {
+	t.Parallel()
 	run := newID()
 	newEntry := func() map[uid.Workflow]*knownRun { return map[uid.Workflow]*knownRun{run: {}} }
 	for name, play := range map[string]func(m *hopMemory){

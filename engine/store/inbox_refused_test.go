@@ -15,6 +15,7 @@ import (
 // A refusal is no job: it can only be deleted, or give way to another submission
 // of its id, whichever way that comes.
 func TestRefusal(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	ctx := t.Context()
@@ -65,6 +66,7 @@ func TestRefusal(t *testing.T) {
 
 // Where a workflow is, a refusal of the same id changes nothing.
 func TestRefusalOfAnIDThatIsTaken(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	open, graph, ended := lone("mail"), graphOf([]model.NewNode{job("mail"), job("fax")}), lone("mail")
 	for _, sub := range []model.Submission{open, graph, ended} {
@@ -86,6 +88,7 @@ func TestRefusalOfAnIDThatIsTaken(t *testing.T) {
 
 // What the database cannot hold is refused; what it does not take now, waits.
 func TestImportOfWhatTheDatabaseCannotHold(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	exec(t, s, `CREATE FUNCTION latin() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'no such letter' USING ERRCODE = '22P05'; END $$`)
 	exec(t, s, `CREATE TRIGGER latin BEFORE INSERT ON jobs FOR EACH ROW EXECUTE FUNCTION latin()`)

@@ -79,6 +79,7 @@ func importAll(t testing.TB, s *opened) []model.Submitted {
 
 // A second submission joins the run that holds the key, until that has ended.
 func TestJoinHolder(t *testing.T) {
+	t.Parallel()
 	for name, change := range map[string]func(*heddlev1.Submission){"a lone job": func(*heddlev1.Submission) {}, "a graph": graphWith("a", "b")} {
 		t.Run(name, func(t *testing.T) {
 			s := openStore(t)
@@ -119,6 +120,7 @@ func TestJoinHolder(t *testing.T) {
 
 // However a run ends, its key is free; if it goes on again, it has its key, or is refused.
 func TestEndsAndOtherLives(t *testing.T) {
+	t.Parallel()
 	cancel := func(t *testing.T, s *opened, reign model.Reign, out model.Submitted) {
 		if _, err := s.Cancel(t.Context(), reign, out.ID, dag.Root, false, nil); err != nil {
 			t.Fatal(err)
@@ -166,6 +168,7 @@ func TestEndsAndOtherLives(t *testing.T) {
 
 // A report that comes twice, or too late, ends nothing: the key stays.
 func TestStaleReportFreesNothing(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	out := submitOne(t, s, keyedJob(t, "k", joins))
@@ -179,6 +182,7 @@ func TestStaleReportFreesNothing(t *testing.T) {
 
 // The holder's end lets one more run start, with the newest submission.
 func TestRunAgain(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	content := func(args string) func(*heddlev1.Submission) {
@@ -215,6 +219,7 @@ func TestRunAgain(t *testing.T) {
 
 // A key may be kept beyond the end, and is free once its time is over or its run deleted.
 func TestUniqueFor(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	end := func(out model.Submitted) { mustFlush(t, s, reign, finish(out.Ready[0], model.EndSucceeded)) }
@@ -240,6 +245,7 @@ func TestUniqueFor(t *testing.T) {
 
 // A streamed graph takes its key last.
 func TestStreamWithKey(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	stream := func(id uid.Workflow) (model.Submitted, error) {
@@ -270,6 +276,7 @@ func TestStreamWithKey(t *testing.T) {
 
 // People see the key, and find by it.
 func TestViewsShowKeys(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	ctx := t.Context()
@@ -301,6 +308,7 @@ func TestViewsShowKeys(t *testing.T) {
 
 // The leader creates runs with keys inside its own transactions.
 func TestCreateWithinTakesKeys(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	over := submitOne(t, s, keyedJob(t, "over", joins, lasts(time.Hour)))

@@ -10,6 +10,7 @@ import (
 )
 
 func TestRetentionKeepsLastResults(t *testing.T) {
+	t.Parallel()
 	const keep = 3 * 24 * time.Hour
 	for name, retain := range map[string]func(*opened) (int64, error){
 		"plain": func(s *opened) (int64, error) { return s.Retain(t.Context(), keep) },

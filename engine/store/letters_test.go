@@ -15,6 +15,7 @@ import (
 // Such a database was possible once. It gives back what was stored, and cuts long
 // errors between letters.
 func TestDatabaseOfOtherLetters(t *testing.T) {
+	t.Parallel()
 	dsn := pgtest.Latin(t)
 	pgtest.Exec(t, dsn, `CREATE SCHEMA heddle CREATE TABLE schema_migrations (version int4 PRIMARY KEY, name text NOT NULL, applied_at timestamptz NOT NULL DEFAULT now())`)
 	if err := schema.Migrate(t.Context(), dsn, ""); err != nil {

@@ -10,6 +10,7 @@ import (
 
 // A flush with many batches reads their edges only after it has seen which batches have edges and may end.
 func TestFlushThatEndsManyBatches(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	var items, jobs strings.Builder
 	for i := range minBatchesToDeferEdges {
@@ -29,6 +30,7 @@ func TestFlushThatEndsManyBatches(t *testing.T) {
 }
 
 func TestAddedBatchesAreInsertedInTheirDecidedState(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	_, err := s.mainPool.Exec(t.Context(), `
 		CREATE FUNCTION reject() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE 'batch % was updated', NEW.name; END $$;
@@ -47,6 +49,7 @@ func TestAddedBatchesAreInsertedInTheirDecidedState(t *testing.T) {
 
 // An insert cannot store the state of these batches, so an update follows it.
 func TestAddedBatchesThatNeedAnUpdateHaveAStartTime(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	scene := newRetryScene(t, s, newReign(t, s), "x y", "x+ +wf{A(a)<x;B(b;E())}", 0)
 	if got := scene.names("batches WHERE started_at IS NOT NULL"); got != "A B E" {

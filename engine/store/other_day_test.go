@@ -10,6 +10,7 @@ import (
 
 // Reads are bounded by the day of the id that they are given. The live run of a chain may be of another day.
 func TestEndOfAChainIsReadFromAnotherDay(t *testing.T) {
+	t.Parallel()
 	s := openWatched(t)
 	first, live := endedLone(t, s, 9), endedLone(t, s, 4)
 	exec(t, s, `INSERT INTO flows (workflow_id, node, origin, continued_by) VALUES ($1, 1, NULL, $2), ($2, 1, $1, NULL)`, first, live)

@@ -110,6 +110,7 @@ func (r *describedRun) summary() string {
 }
 
 func TestThePlanSaysWhatBecomesOfEachFailureBranch(t *testing.T) {
+	t.Parallel()
 	const (
 		job, batch, chain, chainInBatch = "s u<s:f", "s U(u v)<s:f", "s u<s:f v<u w<v", "s U(u v<u)<s:f"
 		flow, timed                     = "s f*<s:f v<f", "s u<s:f v<u z?<v w<z"
@@ -160,6 +161,7 @@ func TestThePlanSaysWhatBecomesOfEachFailureBranch(t *testing.T) {
 }
 
 func TestThePlanAfterACancellation(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	for _, c := range []struct{ graph, events, want string }{
@@ -174,6 +176,7 @@ func TestThePlanAfterACancellation(t *testing.T) {
 }
 
 func TestARefusalNamesABatchThatIsStillBeingSkipped(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	r := playDescribed(t, s, newReign(t, s), "s U(u c!<u:a)<s:f", "s- u- d:s")
 	for _, retry := range []model.Retry{{}, {Recommended: true}} {
@@ -185,6 +188,7 @@ func TestARefusalNamesABatchThatIsStillBeingSkipped(t *testing.T) {
 }
 
 func TestThePlanWarnsAboutAdditionsThatDoNotWait(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	r := playDescribed(t, s, newReign(t, s), "s u<s:x", "s- u>")
 	if _, err := r.Append(dag.Root, &dag.Graph{Nodes: make([]dag.Def, dag.AddedWaiterLimit+1)}, false); err != nil {
@@ -199,6 +203,7 @@ func TestThePlanWarnsAboutAdditionsThatDoNotWait(t *testing.T) {
 }
 
 func TestThePreviewKnowsWhichRetriedJobsRunFirst(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	for _, c := range []struct{ graph, events, summary, onlyAfterFailure string }{
@@ -226,6 +231,7 @@ func TestThePreviewKnowsWhichRetriedJobsRunFirst(t *testing.T) {
 }
 
 func TestAHalfDoneChainIsListedUntilItIsFinished(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	incomplete := func(r *describedRun) (nodes []dag.ID) {
@@ -282,6 +288,7 @@ func TestAHalfDoneChainIsListedUntilItIsFinished(t *testing.T) {
 }
 
 func TestExplainSaysWhatAHeldJobWaitsFor(t *testing.T) {
+	t.Parallel()
 	const (
 		first    = `compensation: the job is waiting for %[1]q, because its failure branch finishes first; cancelling %[2]q ends the wait for it, but leaves the compensation unfinished`
 		retried  = `upstream: %s is waiting for "s" to finish its retry, and will be skipped if that retry succeeds`
@@ -328,6 +335,7 @@ func TestExplainSaysWhatAHeldJobWaitsFor(t *testing.T) {
 }
 
 func TestExplainAdvisesToTriggerABlockerThatIsDueLater(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	for _, c := range []struct {
@@ -353,6 +361,7 @@ func TestExplainAdvisesToTriggerABlockerThatIsDueLater(t *testing.T) {
 }
 
 func TestAnIncompleteNoticeSaysWhatStoppedTheCompensation(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	for events, want := range map[string]string{
@@ -370,6 +379,7 @@ func TestAnIncompleteNoticeSaysWhatStoppedTheCompensation(t *testing.T) {
 }
 
 func TestAFlowWithoutUndoFunctionsCanBeHalfDone(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	const succeeded, failed = heddlev1.Outcome_OUTCOME_SUCCEEDED, heddlev1.Outcome_OUTCOME_FAILED

@@ -11,6 +11,7 @@ import (
 )
 
 func TestADryRunRejectsATruncatedResult(t *testing.T) {
+	t.Parallel()
 	conn := planConn{DBTX: openStore(t).Pool(), maxRows: 3}
 	for size, want := range map[int]bool{3: false, 4: true, 100: true} {
 		rows, err := conn.Query(t.Context(), "SELECT generate_series(1, $1::int4)", size)
@@ -24,6 +25,7 @@ func TestADryRunRejectsATruncatedResult(t *testing.T) {
 }
 
 func TestToleratedFailuresDoNotMakeAPlanIncomplete(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	const items = 40
 	var graph, events strings.Builder

@@ -29,6 +29,7 @@ func endedIn(t *testing.T, s *opened, days int, outcome dag.Outcome, queues ...s
 }
 
 func TestRetainByRules(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	const day = 24 * time.Hour
 	policy := retention.Policy{Default: 3 * day, Rules: []retention.Rule{

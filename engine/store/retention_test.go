@@ -37,6 +37,7 @@ func hasTableOf(t testing.TB, s *opened, parent string, at time.Time) bool {
 }
 
 func TestRetainDropsWholeDays(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	ctx := context.Background()
 	old := []uid.Workflow{endedLone(t, s, 5), endedGraph(t, s, 5)}
@@ -73,6 +74,7 @@ func TestRetainDropsWholeDays(t *testing.T) {
 // Of large workflows a transaction removes no more than one, and what one call of
 // retention skips because it is locked, the next one takes.
 func TestRetainOfLargeWorkflows(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	ctx := context.Background()
 	exec(t, s, `CREATE TABLE removed (workflow uuid, by xid8)`)
@@ -109,6 +111,7 @@ func TestRetainOfLargeWorkflows(t *testing.T) {
 }
 
 func TestRetainOfAPinnedDay(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	ctx := context.Background()
 	old := []uid.Workflow{endedLone(t, s, 5), endedGraph(t, s, 5)}
@@ -137,6 +140,7 @@ func TestRetainOfAPinnedDay(t *testing.T) {
 // TestRetainGoesOn finishes what an interrupted retention has left: a detached
 // table, and partitions without their history.
 func TestRetainGoesOn(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	ctx := context.Background()
 	endedLone(t, s, 6)
@@ -155,6 +159,7 @@ func TestRetainGoesOn(t *testing.T) {
 // TestRetainPutsBackARetriedDay: a lone job was retried between the look and
 // the detaching.
 func TestRetainPutsBackARetriedDay(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	ctx := context.Background()
 	kept := endedLone(t, s, 6)
@@ -171,6 +176,7 @@ func TestRetainPutsBackARetriedDay(t *testing.T) {
 }
 
 func TestDelete(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	ctx := context.Background()
 	alone, graph := endedLone(t, s, 0), endedGraph(t, s, 0)
@@ -196,6 +202,7 @@ func TestDelete(t *testing.T) {
 }
 
 func TestVacuumAndPartitions(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	ctx := context.Background()
 	if err := s.VacuumJobs(ctx); err != nil {
@@ -218,6 +225,7 @@ func TestVacuumAndPartitions(t *testing.T) {
 
 // Time does not clear a mark that is a problem. Nothing else pins the day here.
 func TestRetainKeepsOpenMarks(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	marked, other := []uid.Workflow{endedLone(t, s, 5), endedGraph(t, s, 5)}, endedLone(t, s, 5)
 	exec(t, s, `INSERT INTO flows (workflow_id, node, mark, mark_open) SELECT unnest($1::uuid[]), 1, 2, true`, marked)

@@ -86,6 +86,7 @@ func (s *retryScene) wantRuns(want string) {
 }
 
 func TestWhatARetrySelects(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	recommended, skipping := model.Retry{Recommended: true}, model.Retry{SkipInDoubt: true, SkipResolved: true}
@@ -155,6 +156,7 @@ func TestWhatARetrySelects(t *testing.T) {
 }
 
 func TestARepairReportsWhichStoppedMembersResume(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	for events, want := range map[string]string{"a-": "also resumes 2 members", "doubt> a- doubt-": "does not resume 2 members"} {
@@ -169,6 +171,7 @@ func TestARepairReportsWhichStoppedMembersResume(t *testing.T) {
 }
 
 func TestOnlyEmailsThatBlockARunGetAdvice(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	for _, c := range []struct {
@@ -199,6 +202,7 @@ func TestOnlyEmailsThatBlockARunGetAdvice(t *testing.T) {
 }
 
 func TestAPlanSaysHowManyJobsWillRun(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	for _, c := range []struct{ name, graph, events, nodes, want string }{
@@ -218,6 +222,7 @@ func TestAPlanSaysHowManyJobsWillRun(t *testing.T) {
 }
 
 func TestAnOmittedJobStaysResolved(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	scene := newRetryScene(t, s, newReign(t, s), "a b", "c:a b-", 0)
 	for range 2 {
@@ -230,6 +235,7 @@ func TestAnOmittedJobStaysResolved(t *testing.T) {
 
 // Each retry of a large batch omits the jobs of the other one.
 func TestPartialRetriesOfALargeBatchAddUp(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	scene := newRetryScene(t, s, newReign(t, s), "B(a b c d e f g)", "a- b- c- d- e- f- g-", 1)
 	for _, names := range []string{"a b c", "e f g"} {
@@ -243,6 +249,7 @@ func TestPartialRetriesOfALargeBatchAddUp(t *testing.T) {
 }
 
 func TestATrialKeepsTheOrder(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	for _, c := range []struct{ name, graph, events, selected, tried, rest, afterStop string }{

@@ -13,6 +13,7 @@ import (
 // route, and has given its number to another one. What is submitted then goes to
 // its own route, at the latest when it is sent again.
 func TestRoutesAreLost(t *testing.T) {
+	t.Parallel()
 	elsewhere := openStore(t)
 	var back atomic.Int32
 	s, err := openWith(context.Background(), pg.Config{DSN: elsewhere.dsn}, Config{WentBack: func() { back.Add(1) }})

@@ -10,6 +10,7 @@ import (
 )
 
 func TestOwnersGoWithTheirRuns(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	expired, keepsKey, deleted, young := endedGraph(t, s, 5), endedLone(t, s, 5), endedLone(t, s, 0), endedLone(t, s, 1)
 	var claims []model.Claim

@@ -17,6 +17,7 @@ import (
 // first to the last: with years of history, each submission would read all of it.
 // Here these bounds are NULL, so that no partition is left in a plan.
 func TestOnlyTheDaysOfTheIDsAreRead(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	if err := s.EnsurePartitions(t.Context()); err != nil {
 		t.Fatal(err)
@@ -51,6 +52,7 @@ func TestOnlyTheDaysOfTheIDsAreRead(t *testing.T) {
 
 // Statements over workflows of one recent day lock no partition of another one.
 func TestOneRecentDayIsReadByItsName(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	if err := s.EnsurePartitions(t.Context()); err != nil {
 		t.Fatal(err)

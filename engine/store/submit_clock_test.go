@@ -11,6 +11,7 @@ import (
 // What goes to the database anyway finds out that its clock was set back: the
 // store is made to believe that it was an hour ahead a moment ago.
 func TestSubmissionsCorrectTheClock(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	for name, act := range map[string]func(){
 		"a lone job": func() { submitOne(t, s, lone("mail")) },

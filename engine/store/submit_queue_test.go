@@ -10,6 +10,7 @@ import (
 // Groups of submissions keep the order and their bound, and no id stands in one
 // twice; a large one is alone.
 func TestSubmitQueue(t *testing.T) {
+	t.Parallel()
 	var q submitQueue
 	q.init()
 	var plans []*create.Plan

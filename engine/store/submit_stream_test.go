@@ -87,6 +87,7 @@ func dumpOf(t testing.TB, s *opened, sub model.Submission) string {
 // TestStreamAndUnaryWriteTheSame also compares their digests: a repeat may
 // take the other way.
 func TestStreamAndUnaryWriteTheSame(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	ctx := context.Background()
 	nodes, edges := tower(200)
@@ -119,6 +120,7 @@ func TestStreamAndUnaryWriteTheSame(t *testing.T) {
 }
 
 func TestStreamLeavesNothingBehind(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	ctx := context.Background()
 	nodes, edges := tower(20)
@@ -171,6 +173,7 @@ func TestStreamLeavesNothingBehind(t *testing.T) {
 // Streams leave connections to others, however many there are and however long
 // their senders take, and never wait for each other's.
 func TestStreamsLeaveConnections(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
@@ -209,6 +212,7 @@ func TestStreamsLeaveConnections(t *testing.T) {
 
 // What a submitter did wrong begins with the word for it, once, however it came.
 func TestMistakesAreCalledInvalidOnce(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	twins := []model.NewNode{named("a", job("k")), named("a", job("k"))}
 	cycle := []dag.Edge{{Parent: 1, Child: 2, On: 1}, {Parent: 2, Child: 1, On: 1}}

@@ -13,6 +13,7 @@ import (
 
 // All other connections of the leader may be waiting for a lock of the transaction, as when a schedule is paused while it starts a run.
 func TestCreateWithinReadsTheClockOnItsOwnConnection(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	submitOne(t, s, lone("mail")) // creates the route and the partitions

@@ -29,6 +29,7 @@ func lastSign(t *testing.T, s *opened) int64 {
 
 // A transaction is kept alive between its round trips, however little it has read.
 func TestTimeToThink(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	ctx := context.Background()
 	out := submitOne(t, s, graphOf([]model.NewNode{job("a"), job("b")}))
@@ -50,6 +51,7 @@ func TestTimeToThink(t *testing.T) {
 // Of a node that has gone, what it has locked is free in a few
 // seconds, for whoever leads then and whether he may end it or not.
 func TestThoughtsOfANodeThatHasGone(t *testing.T) {
+	t.Parallel()
 	s := openStore(t)
 	reign := newReign(t, s)
 	out := submitOne(t, s, graphOf([]model.NewNode{job("a"), job("b")}))

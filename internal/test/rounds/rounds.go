@@ -41,6 +41,9 @@ func Most(promised, patience time.Duration) time.Duration {
 // on a small machine, and the background work of its engine costs more than the waiting saves.
 const atOnce = 4
 
+// maxAtOnce keeps the tests of a package within the connections of their shared Postgres server on a large machine.
+const maxAtOnce = 12
+
 // AtOnce lets more parallel tests run at once than there are processors, unless
 // -parallel says how many. A TestMain calls it if the tests mostly wait.
 func AtOnce() {
@@ -50,7 +53,7 @@ func AtOnce() {
 	if chosen {
 		return
 	}
-	if err := flag.Set("test.parallel", strconv.Itoa(max(atOnce, runtime.GOMAXPROCS(0)))); err != nil {
+	if err := flag.Set("test.parallel", strconv.Itoa(min(max(atOnce, runtime.GOMAXPROCS(0)), maxAtOnce))); err != nil {
 		panic(err) // the package testing has lost a flag
 	}
 }
