@@ -98,7 +98,11 @@ func (a *batchClient) runWorkflow(ctx context.Context) error {
 		return err
 	}
 	a.isDown.Store(false)
-	if _, err := run.Retry(ctx, heddle.RetryOptions{}); err != nil {
+	retry := func() error {
+		_, err := run.Retry(ctx, heddle.RetryOptions{})
+		return err
+	}
+	if err := untilKnown(retry, heddle.ErrRefused); err != nil {
 		return err
 	}
 	if err := awaitOutcome(ctx, run, heddle.Succeeded); err != nil {
@@ -109,7 +113,20 @@ func (a *batchClient) runWorkflow(ctx context.Context) error {
 		return fmt.Errorf("the total of run %s is %d, want %d: %v", run.ID(), sum, want, err)
 	}
 	fmt.Println("finished")
-	return run.Delete(ctx) // the oracle has no journal of this run, and could not judge it
+	// The oracle has no journal of this run, and could not judge it.
+	return untilKnown(func() error { return run.Delete(ctx) }, heddle.ErrNotFound)
+}
+
+// untilKnown repeats a command whose response was lost. alreadyDone is its error if an earlier try has taken effect.
+func untilKnown(command func() error, alreadyDone error) error {
+	err := command()
+	for errors.Is(err, heddle.ErrUnavailable) {
+		err = command()
+		if errors.Is(err, alreadyDone) {
+			return nil
+		}
+	}
+	return err
 }
 
 func awaitOutcome(ctx context.Context, run *heddle.Run, want heddle.Outcome) error {
