@@ -107,14 +107,23 @@ func (p *program) retryOffer(ctx context.Context, e *dial.Engine, n node, state 
 }
 
 // afterAwaitedRun puts the repair of another run before the retry of a node that would otherwise fail again, because
-// it has waited for that run.
+// it has waited for that run. If that run has itself waited for a failed one, the earliest run comes first.
 func (p *program) afterAwaitedRun(ctx context.Context, e *dial.Engine, n node, retry string) string {
-	other := unsuccessfulAwaitedRun(ctx, e, n)
-	if other == nil {
+	commands := []string{retry}
+	seen := map[string]bool{n.workflow: true} // runs can have waited for each other until a timeout
+	for len(commands) <= maxRunsCompared {
+		other := unsuccessfulAwaitedRun(ctx, e, n)
+		if other == nil || seen[other.GetId()] {
+			break
+		}
+		seen[other.GetId()] = true
+		n = node{other.GetId(), wholeRun}
+		commands = slices.Insert(commands, 0, p.ownRetryOffer(ctx, e, n, other.GetState()))
+	}
+	if len(commands) == 1 {
 		return retry
 	}
-	repair := p.ownRetryOffer(ctx, e, node{other.GetId(), wholeRun}, other.GetState())
-	return "first the run that it waited for: " + repair + "; then: " + retry
+	return "first the work that it waited for: " + strings.Join(commands, "; then: ")
 }
 
 func (p *program) ownRetryOffer(ctx context.Context, e *dial.Engine, n node, state heddlev1.State) string {

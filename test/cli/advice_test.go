@@ -154,22 +154,27 @@ func TestAdviceBeginsWithTheFailedRunThatWasAwaited(t *testing.T) {
 	t.Parallel()
 	s := newRepairScene(t)
 	works(t, s.worker)
-	awaited := s.runToEnd(s.part.Job(partArgs{1}))
-	wf := heddle.NewWorkflow("report")
-	wf.Add(s.part.Job(partArgs{})).After(wf.Add(heddle.Ended(awaited, heddle.EndedOptions{Name: "import"})))
-	waiting := s.runToEnd(wf)
+	runs := []string{s.runToEnd(s.part.Job(partArgs{1}))}
+	for range 2 { // each run waits for the one before it
+		wf := heddle.NewWorkflow("report")
+		wf.Add(s.part.Job(partArgs{})).After(wf.Add(heddle.Ended(runs[len(runs)-1], heddle.EndedOptions{Name: "import"})))
+		runs = append(runs, s.runToEnd(wf))
+	}
 
-	const first = "first the run that it waited for: heddle "
-	s.want(s.line("show "+waiting+"/import"), exitDone, first)
-	_, advice, _ := strings.Cut(s.line("show "+waiting).out, first)
+	const first = "first the work that it waited for: heddle "
+	s.want(s.line("show "+runs[2]+"/import"), exitDone, first)
+	_, advice, _ := strings.Cut(s.line("show "+runs[2]).out, first)
 	advice, _, _ = strings.Cut(advice, "\n")
-	repairAwaited, repairWaiting, _ := strings.Cut(advice, "; then: heddle ")
+	repairs := strings.Split(advice, "; then: heddle ")
+	if len(repairs) != len(runs) {
+		t.Fatalf("the advice is %q, want one command for each of %d runs", repairs, len(runs))
+	}
 	s.limit.Store(1)
-	s.want(s.line(repairAwaited), exitDone, "retried 1 job")
-	s.want(s.line("watch "+awaited), exitDone)
-	wantNone(t, s.line("show "+waiting), first)
-	s.want(s.line(repairWaiting), exitDone, "retried 1 job")
-	s.want(s.line("watch "+waiting), exitDone)
+	for i, run := range runs {
+		wantNone(t, s.line("show "+run), first)
+		s.want(s.line(repairs[i]), exitDone, "retried 1 job")
+		s.want(s.line("watch "+run), exitDone)
+	}
 }
 
 // The commands come from the manual. The run must finish, and nothing may run for the item that is given up.
