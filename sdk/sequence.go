@@ -107,7 +107,8 @@ func (s *sequence) read(ctx context.Context, location func() string, visit func(
 	return nil
 }
 
-const maxProbedJobs = 100
+// maxProbedJobs exceeds the usual page sizes, because a used-up loop over pages may still repeat its last page.
+const maxProbedJobs = 20_000
 
 // probe starts the iterator again, and counts its first jobs up to limit. It does not use range, which would panic for
 // an iterator that ignores the result of yield.

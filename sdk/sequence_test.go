@@ -212,6 +212,38 @@ func TestSubmitAfterABadRowDoesNotStoreTheRest(t *testing.T) {
 	}
 }
 
+// The cursor is outside the iterator, and stays on the last page.
+func TestALoopOverPagesThatRepeatsItsLastPageIsUsedUp(t *testing.T) {
+	const pages = 6
+	for _, pageSize := range []int{50, 1000, 10_000} {
+		page, failure := 0, errors.New("connection lost")
+		wf := NewWorkflow("pages")
+		wf.AddSeq(func(yield func(Job, error) bool) {
+			for ; ; page++ {
+				if page == 1 && failure != nil {
+					yield(Job{}, failure)
+					return
+				}
+				for row := range pageSize {
+					if !yield(greet.Job(fmt.Sprint(page*pageSize+row)), nil) {
+						return
+					}
+				}
+				if page == pages-1 {
+					return
+				}
+			}
+		})
+		if _, _, err := Encode(t.Context(), nil, wf); !errors.Is(err, failure) {
+			t.Fatal(err)
+		}
+		failure = nil
+		if _, _, err := Encode(t.Context(), nil, wf); !errors.Is(err, errUsedUp) {
+			t.Errorf("with pages of %d jobs, the second reading has lost the first page and returned %v", pageSize, err)
+		}
+	}
+}
+
 func TestAListThatRestartsMayChangeAfterAnError(t *testing.T) {
 	for name, c := range map[string]struct {
 		before, after int

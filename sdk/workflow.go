@@ -200,7 +200,8 @@ func (g *Group) AddFrom(producer Job) {
 //
 // Each call reads the iterator once. If you submit the workflow again after an error and the iterator does not restart,
 // Submit returns [ErrInvalid]. The same can happen if a request fails after more than 64 MiB of jobs, which is how much
-// Submit keeps for its retries.
+// Submit keeps for its retries. To check that an iterator restarts, the SDK may start it once more and discard those
+// jobs. So keep its cursor inside it, and do not let it remove or claim the rows that it reads.
 //
 // If the context of the call or handler ends while the iterator runs, the list counts as incomplete, and is not stored.
 // If the iterator can fail for other reasons, use [Group.AddSeq].

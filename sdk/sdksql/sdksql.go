@@ -1,5 +1,5 @@
 // Package sdksql submits work to Heddle inside your own [database/sql] transaction. The workflow starts, usually within
-// 10 ms, if and only if the transaction commits. With [Done], a handler completes its job in the same way.
+// 10 ms, if and only if the transaction commits. With [Done], a handler completes its job in its transaction.
 //
 // It is the equivalent of package sdkpgx for database/sql, and works with any PostgreSQL driver and with GORM, ent, bun
 // and sqlx. The transaction must be on the engines' database. The caller's role needs USAGE on Heddle's schema and
