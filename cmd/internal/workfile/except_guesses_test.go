@@ -110,6 +110,8 @@ func TestAColumnNameInACommentIsNotAHeader(t *testing.T) {
 		{"no", "# of orders,Name,no,email\n1,\"Berg, Kim\",41,accounts@example.com\n", "excluded sent sent"},
 		{"email", "# of orders,Email,Invited by\n1,zed@example.com,cat@example.com\n", "excluded held sent"},
 		{"no", "Order,no,Date\n1,41,2027-01-11\n42,,2027-01-12\n", "excluded sent sent"},
+		{"no", "Order\tno\tDate\n1\t41\t2027-01-11\n42\t\t2027-01-12\n", "excluded sent sent"},
+		{"no", "Order,no,Date\n1,41,2027-01-11\n42\t\t2027-01-12\n", "excluded excluded sent"},
 		{"no", "Order #,no,Amount\n", "sent sent sent"},
 		{"email", "zed@example.com,email\ncat@example.com,phone\n", "excluded excluded sent"},
 		{"email", "Order #, Email, Invited by\n1, zed@example.com, cat@example.com\n", "excluded held sent"},
