@@ -106,24 +106,28 @@ func (p *program) retryOffer(ctx context.Context, e *dial.Engine, n node, state 
 	return p.afterAwaitedRun(ctx, e, n, p.ownRetryOffer(ctx, e, n, state))
 }
 
-// afterAwaitedRun puts the repair of another run before the retry of a node that would otherwise fail again, because
-// it has waited for that run. If that run has itself waited for a failed one, the earliest run comes first.
+// afterAwaitedRun puts the repairs of other runs before the retry of a node that would otherwise fail again, because
+// it has waited for them. Each of those runs comes after the failed runs that it has itself waited for.
 func (p *program) afterAwaitedRun(ctx context.Context, e *dial.Engine, n node, retry string) string {
-	commands := []string{retry}
+	var commands []string
 	seen := map[string]bool{n.workflow: true} // runs can have waited for each other until a timeout
-	for len(commands) <= maxRunsCompared {
-		other := unsuccessfulAwaitedRun(ctx, e, n)
-		if other == nil || seen[other.GetId()] {
-			break
+	var addRepairsBefore func(node)
+	addRepairsBefore = func(waiting node) {
+		for _, other := range unsuccessfulAwaitedRuns(ctx, e, waiting) {
+			if seen[other.GetId()] || len(seen) > maxRunsCompared {
+				continue
+			}
+			seen[other.GetId()] = true
+			run := node{other.GetId(), wholeRun}
+			addRepairsBefore(run)
+			commands = append(commands, p.ownRetryOffer(ctx, e, run, other.GetState()))
 		}
-		seen[other.GetId()] = true
-		n = node{other.GetId(), wholeRun}
-		commands = slices.Insert(commands, 0, p.ownRetryOffer(ctx, e, n, other.GetState()))
 	}
-	if len(commands) == 1 {
+	addRepairsBefore(n)
+	if len(commands) == 0 {
 		return retry
 	}
-	return "first the work that it waited for: " + strings.Join(commands, "; then: ")
+	return "first the work that it waited for: " + strings.Join(append(commands, retry), "; then: ")
 }
 
 func (p *program) ownRetryOffer(ctx context.Context, e *dial.Engine, n node, state heddlev1.State) string {

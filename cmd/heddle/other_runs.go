@@ -95,9 +95,9 @@ func (p *program) printWaiters(run *heddlev1.GetResponse) error {
 	return p.printBelow(g)
 }
 
-// unsuccessfulAwaitedRun returns a run that has failed or was cancelled, and has thereby ended a wait: the node n, or any
-// wait in n if that is a whole run. It returns nil if it finds none.
-func unsuccessfulAwaitedRun(ctx context.Context, e *dial.Engine, n node) *heddlev1.Workflow {
+// unsuccessfulAwaitedRuns returns the runs that have failed or were cancelled, and have thereby ended a wait: the node n,
+// or any wait in n if that is a whole run.
+func unsuccessfulAwaitedRuns(ctx context.Context, e *dial.Engine, n node) (runs []*heddlev1.Workflow) {
 	unsuccessful := []heddlev1.State{heddlev1.State_STATE_FAILED, heddlev1.State_STATE_CANCELLED}
 	filter := &heddlev1.JobFilter{WorkflowId: &n.workflow, Kind: new(builtin.EndedKind), States: unsuccessful}
 	waits, _, _ := jobPageReader(ctx, e, filter, false)(int32(maxRunsCompared), "") // advice is only an aid
@@ -111,8 +111,8 @@ func unsuccessfulAwaitedRun(ctx context.Context, e *dial.Engine, n node) *heddle
 			continue
 		}
 		if other := runOrNil(ctx, e, id); slices.Contains(unsuccessful, other.GetState()) {
-			return other
+			runs = append(runs, other)
 		}
 	}
-	return nil
+	return runs
 }

@@ -150,29 +150,39 @@ func wantNone(t *testing.T, got said, text string) {
 	}
 }
 
-func TestAdviceBeginsWithTheFailedRunThatWasAwaited(t *testing.T) {
+func TestAdviceBeginsWithTheFailedRunsThatWereAwaited(t *testing.T) {
 	t.Parallel()
 	s := newRepairScene(t)
 	works(t, s.worker)
-	runs := []string{s.runToEnd(s.part.Job(partArgs{1}))}
-	for range 2 { // each run waits for the one before it
+	reportOn := func(runs ...string) string {
 		wf := heddle.NewWorkflow("report")
-		wf.Add(s.part.Job(partArgs{})).After(wf.Add(heddle.Ended(runs[len(runs)-1], heddle.EndedOptions{Name: "import"})))
-		runs = append(runs, s.runToEnd(wf))
+		report := wf.Add(s.part.Job(partArgs{}))
+		for i, run := range runs {
+			report.After(wf.Add(heddle.Ended(run, heddle.EndedOptions{Name: fmt.Sprint("import", i)})))
+		}
+		return s.runToEnd(wf)
 	}
+	orders, stock := s.runToEnd(s.part.Job(partArgs{1})), s.runToEnd(s.part.Job(partArgs{1}))
+	daily := reportOn(orders, stock)
+	weekly := reportOn(daily, orders)
+	runs := []string{orders, stock, daily, weekly}
 
 	const first = "first the work that it waited for: heddle "
-	s.want(s.line("show "+runs[2]+"/import"), exitDone, first)
-	_, advice, _ := strings.Cut(s.line("show "+runs[2]).out, first)
+	s.want(s.line("show "+weekly+"/import0"), exitDone, first)
+	_, advice, _ := strings.Cut(s.line("show "+weekly).out, first)
 	advice, _, _ = strings.Cut(advice, "\n")
 	repairs := strings.Split(advice, "; then: heddle ")
 	if len(repairs) != len(runs) {
 		t.Fatalf("the advice is %q, want one command for each of %d runs", repairs, len(runs))
 	}
 	s.limit.Store(1)
-	for i, run := range runs {
+	for _, repair := range repairs {
+		run := strings.Fields(repair)[1]
 		wantNone(t, s.line("show "+run), first)
-		s.want(s.line(repairs[i]), exitDone, "retried 1 job")
+		s.want(s.line(repair), exitDone, "retried")
+		s.want(s.line("watch "+run), exitDone)
+	}
+	for _, run := range runs {
 		s.want(s.line("watch "+run), exitDone)
 	}
 }
