@@ -36,7 +36,7 @@ func (s *operationService) Plan(ctx context.Context, req *connect.Request[heddle
 		if err == nil && plan.Preview != nil && req.Msg.GetMaxCards() > 0 {
 			cards, err = s.workflows.views.PlannedCards(ctx, plan.Preview, req.Msg)
 		}
-		if err == nil && plan.Preview != nil && plan.Preview.HasBlocked {
+		if err == nil && plan.Preview != nil && plan.Preview.HasBlocked && !plan.Preview.MayShrink {
 			plan.Preview.MayShrink, err = s.workflows.views.LeavesFailures(ctx, plan.Preview)
 		}
 		switch {

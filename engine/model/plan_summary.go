@@ -61,7 +61,8 @@ func (p *Plan) Extent(cards []*heddlev1.PlannedCard) Extent {
 	extent := Extent{AtLeast: p.More || p.Preview.MayGrow, UpTo: p.Preview.MayShrink}
 	var flows int64
 	for _, job := range p.Preview.Jobs {
-		if job.OnlyAfterFailure {
+		// The failures that the command leaves can trigger their handlers again.
+		if job.OnlyAfterFailure && (!extent.UpTo || !job.HasSucceeded) {
 			continue
 		}
 		extent.Jobs++
@@ -76,7 +77,7 @@ func (p *Plan) Extent(cards []*heddlev1.PlannedCard) Extent {
 	default:
 		extent.Jobs = 0
 		for _, card := range cards {
-			if !card.GetOnlyAfterFailure() {
+			if !card.GetOnlyAfterFailure() || extent.UpTo {
 				extent.Jobs += card.GetJobs()
 			}
 		}

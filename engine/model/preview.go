@@ -15,7 +15,8 @@ type Preview struct {
 	MayGrow bool
 	// HasBlocked is true if some of the work would first wait for other work.
 	HasBlocked bool
-	// MayShrink is true if fewer jobs may run, because failures that the command leaves can keep the blocked ones from running.
+	// MayShrink is true if fewer jobs may run, because failures or cancellations that the command leaves can keep the blocked
+	// ones from running.
 	MayShrink bool
 }
 

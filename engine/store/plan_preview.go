@@ -10,6 +10,7 @@ func (g *graph) preview() *model.Preview {
 	preview := &model.Preview{Run: g.id}
 	isSkipped := g.skipsAfterSuccess()
 	planned := map[dag.ID]model.PlannedJob{}
+	var leavesCancels bool
 	for i := range g.decision.Changes {
 		change := &g.decision.Changes[i]
 		node, was := &change.Node, g.rows[change.Node.ID].before
@@ -21,6 +22,8 @@ func (g *graph) preview() *model.Preview {
 		addsJobs := node.Producer && runsAgain || hasLaterSteps && node.Producers.Total > 0 || node.IsBatch && node.Open && was.State == dag.Ended
 		preview.MayGrow = preview.MayGrow || addsJobs && !isSkipped(node.ID)
 		preview.HasBlocked = preview.HasBlocked || (change.Reset && node.State == dag.Blocked && !isSkipped(node.ID))
+		// Stopped members, and those that later steps reach, still count as cancelled although they will run.
+		leavesCancels = leavesCancels || (node.NumCancelled > node.NumStopped && !node.PendingReset.Exists())
 		switch shown := g.outermostFlowOr(node.ID); {
 		case hasLaterSteps && shown == node.ID:
 			preview.Selections = append(preview.Selections, model.JobSelection{
@@ -31,6 +34,7 @@ func (g *graph) preview() *model.Preview {
 			planned[shown] = model.PlannedJob{Node: int32(shown), IsFlow: g.rows[shown].before.Flow, HasSucceeded: hasSucceeded, OnlyAfterFailure: isSkipped(shown)}
 		}
 	}
+	preview.MayShrink = preview.HasBlocked && leavesCancels
 	for _, job := range planned {
 		preview.Jobs = append(preview.Jobs, job)
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/heddle-io/heddle/engine"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -84,6 +85,40 @@ func TestAPlanIsAnUpperBoundIfItLeavesOtherFailures(t *testing.T) {
 	} {
 		s.want(s.line(line+" --dry-run"), exitDone, want)
 	}
+}
+
+func TestAPlanIsAnUpperBoundIfItLeavesACancelledJob(t *testing.T) {
+	t.Parallel()
+	s := newFiguresScene(t)
+	works(t, s.worker)
+	wf := heddle.NewWorkflow("etl")
+	files := wf.Batch("files")
+	files.Add(s.namedPart("bad", 1))
+	files.Add(s.part.Job(partArgs{}, heddle.JobOptions{Name: "late", Delay: time.Hour}))
+	wf.Add(s.namedPart("publish", 0)).After(files)
+	run, err := s.client.Submit(t.Context(), wf)
+	if err != nil {
+		t.Fatal(err)
+	}
+	s.must("cancel --yes " + run.ID() + "/files/late")
+	if _, err := run.Wait(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	s.want(s.line("retry --dry-run "+run.ID()+"/files/bad"), exitDone, "will run: up to 2 jobs")
+	s.want(s.line("retry --dry-run "+run.ID()+"/files"), exitDone, "will run: 3 jobs")
+}
+
+func TestAnUpperBoundIncludesTheAlertThatRepeats(t *testing.T) {
+	t.Parallel()
+	s := newFiguresScene(t)
+	works(t, s.worker)
+	wf := heddle.NewWorkflow("etl")
+	files := wf.Batch("files")
+	files.Add(s.namedPart("good", 0))
+	files.Add(s.namedPart("bad", 1))
+	wf.Add(s.namedPart("publish", 0)).After(files)
+	wf.Add(s.namedPart("alert", 0)).After(files.On(heddle.Failed))
+	s.want(s.line("rerun --dry-run "+s.runToEnd(wf)+"/files/good"), exitDone, "will run: up to 3 jobs")
 }
 
 func TestExplainNamesATrial(t *testing.T) {
