@@ -60,7 +60,7 @@ const accountOnThePage = `[
 		[row.cells[1], row.querySelector("b"), row.cells[2]].map((cell) => cell.textContent).join(" ")),
 	...[...document.querySelectorAll("table[aria-label=Emails] td.num")].filter((cell) => cell.textContent !== "0").map((cell) =>
 		[cell.parentNode.cells[0].textContent, cell.dataset.head.toLowerCase() + ":", cell.textContent].join(" ")),
-].map((line) => line.replace(/ pending\b/, " open")).sort().join("\n")`
+].map((line) => line.replace(/ pending\b/, " open").replace(" counted as succeeded", " dismissed")).sort().join("\n")`
 
 // account returns the same lines from the export of a run.
 func (term terminal) account(id string) string {

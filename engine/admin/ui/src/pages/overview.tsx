@@ -104,7 +104,7 @@ function Tiles({ t, o }: { t: Totals; o: Overview }): JSX.Element {
   return (
     <section class="tiles" aria-label="Jobs by state">
       {tile("running", "running", t.running, "now", backlog("running"))}
-      {tile("available", "available", t.available, `now${besides("retrying", t.retryable)}`, backlog("available"))}
+      {tile("available", "available,retryable", t.available, `now${besides("retrying", t.retryable)}`, backlog("available"))}
       {tile("scheduled", "blocked,scheduled", sumOf(t.blocked, t.scheduled), "for jobs, times or signals", backlog("blocked", "scheduled"))}
       {tile("succeeded", "succeeded", t.succeeded, `in 24 h${besides("failed", t.failed)}${besides("cancelled", t.cancelled)}`, (o.minutes ?? []).map((m) => Number(m.succeeded ?? 0)))}
     </section>

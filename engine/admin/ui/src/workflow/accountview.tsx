@@ -27,6 +27,7 @@ const IN_DOUBT = "in doubt";
 
 /** The label of a status. In a report about emails, "open" would read as an open rate. */
 function statusWord(status: string): string {
+  if (status === "dismissed") return "counted as succeeded";
   return status === "open" ? "pending" : status;
 }
 
