@@ -33,15 +33,18 @@ func cardLimit(maxCards int) (int, error) {
 
 // Graph returns the cards of the graph view, with their jobs counted by state. If there are more
 // than max_cards, some are merged; 0 means 400. The first read after an append computes the cards
-// again; see loadCardSet.
+// again; see loadCardSet and loadRecentCards.
 func (v *Views) Graph(ctx context.Context, id uid.Workflow, req *heddlev1.GraphRequest) (*heddlev1.GraphResponse, error) {
-	_, resp, err := v.WorkflowGraph(ctx, id, req)
+	_, resp, err := v.readGraph(ctx, id, req, v.loadRecentCards)
 	return resp, err
 }
 
-// WorkflowGraph returns a workflow together with the result of Graph.
+// WorkflowGraph returns a workflow together with the result of Graph for all nodes that it has now.
 func (v *Views) WorkflowGraph(ctx context.Context, id uid.Workflow, req *heddlev1.GraphRequest) (*heddlev1.Workflow, *heddlev1.GraphResponse, error) {
-	load := v.loadCards
+	return v.readGraph(ctx, id, req, v.loadCards)
+}
+
+func (v *Views) readGraph(ctx context.Context, id uid.Workflow, req *heddlev1.GraphRequest, load func(context.Context, uid.Workflow, cardRequest) (*shownWorkflow, error)) (*heddlev1.Workflow, *heddlev1.GraphResponse, error) {
 	if req.GetBatch() != 0 {
 		load = v.loadShownCards
 	}

@@ -34,8 +34,8 @@ type cardSet struct {
 	hasCalls bool
 	// repairedVersion is 0 unless replaced nodes were removed. Their ranges have noCard too.
 	repairedVersion int32
-	// reusableUntil is zero unless the layout was large; see loadShownCards.
-	reusableUntil time.Time
+	// These are zero unless the layout was large; see loadRecentCards and loadShownCards.
+	recentUntil, reusableUntil time.Time
 }
 
 // version increases whenever nodes other than calls are added, or nodes are replaced.
@@ -345,6 +345,20 @@ type shownWorkflow struct {
 // loadCards loads the cards of all nodes that a workflow has now.
 func (v *Views) loadCards(ctx context.Context, id uid.Workflow, req cardRequest) (*shownWorkflow, error) {
 	return v.loadCardsWith(ctx, id, req, v.loadCardSet)
+}
+
+// loadRecentCards is like loadCards, but accepts a large layout that has only just been made, unless the run has finished.
+// Each open page requests the cards when a live read has found new ones, and a growing run has changed again by then.
+func (v *Views) loadRecentCards(ctx context.Context, id uid.Workflow, req cardRequest) (*shownWorkflow, error) {
+	return v.loadCardsWith(ctx, id, req, func(ctx context.Context, id uid.Workflow, merging cardMerging, nodes int32) (*cardSet, error) {
+		if last := v.cardCache.get(id, merging); last != nil && time.Now().Before(last.recentUntil) {
+			root, err := v.readDB.FindWorkflow(ctx, id)
+			if err != nil || (len(root) > 0 && root[0].State != tables.StateEnded) {
+				return last, err
+			}
+		}
+		return v.loadCardSet(ctx, id, merging, nodes)
+	})
 }
 
 // loadShownCards is loadCards for a request that refers to the cards of an earlier response. It accepts a recent large

@@ -19,6 +19,8 @@ const (
 	// as it took, but at most for maxReuse. That covers the pause between two reads of an open page.
 	reuseFactor = 50
 	maxReuse    = time.Minute
+	// recentFactor is the same factor for requests for the cards themselves. It covers the rest of a live read.
+	recentFactor = 3
 )
 
 // layOutAndCache lays out some spans, and passes the cards to keep, which must put them into a cache. cached looks into
@@ -71,7 +73,8 @@ func (v *Views) layOutLarge(ctx context.Context, id uid.Workflow, merging cardMe
 	if isOutline {
 		cs.merged = mergedByBatch
 	}
-	cs.reusableUntil = time.Now().Add(min(reuseFactor*time.Since(began), maxReuse))
+	took := time.Since(began)
+	cs.recentUntil, cs.reusableUntil = time.Now().Add(recentFactor*took), time.Now().Add(min(reuseFactor*took, maxReuse))
 	return cs, nil
 }
 

@@ -101,6 +101,37 @@ func TestAFanOutOfTheAddersKindIsNotANextPage(t *testing.T) {
 	}
 }
 
+func TestPagesShareARecentLargeLayoutUntilTheRunFinishes(t *testing.T) {
+	s := openStore(t)
+	s.Views.thresholds.LayoutNodes = 10
+	id, req := grownRun(t, s, 20), &heddlev1.GraphRequest{MergeBatches: true}
+	growAfterSlowLayout := func() (laidOut int32) {
+		shown, err := s.loadCards(t.Context(), id, req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		shown.cardSet.recentUntil = time.Now().Add(time.Hour)
+		if _, _, _, _, err := s.Append(t.Context(), store.AppendRequest{ID: id, Chunk: model.Chunk{Nodes: []model.NewNode{job("mail")}}}); err != nil {
+			t.Fatal(err)
+		}
+		return shown.cardSet.version()
+	}
+	laidOut := growAfterSlowLayout()
+	if g, err := s.Graph(t.Context(), id, req); err != nil || g.GetVersion() != laidOut {
+		t.Errorf("a page got the version %d, want %d: %v", g.GetVersion(), laidOut, err)
+	}
+	if _, g, err := s.WorkflowGraph(t.Context(), id, req); err != nil || g.GetVersion() != laidOut+1 {
+		t.Errorf("a live read got the version %d, want %d: %v", g.GetVersion(), laidOut+1, err)
+	}
+	laidOut = growAfterSlowLayout()
+	if _, err := s.Cancel(t.Context(), newReign(t, s), id, 0, false, nil); err != nil {
+		t.Fatal(err)
+	}
+	if g, err := s.Graph(t.Context(), id, req); err != nil || g.GetVersion() != laidOut+1 {
+		t.Errorf("the finished run has the version %d, want %d: %v", g.GetVersion(), laidOut+1, err)
+	}
+}
+
 func TestAnItemsGraphReusesALargeLayoutButShowsLaterJobs(t *testing.T) {
 	s := openStore(t)
 	s.Views.thresholds.LayoutNodes = 10
