@@ -76,6 +76,20 @@ func TestStopAwaiting(t *testing.T) {
 	}
 }
 
+func TestAnAddedCleanupWaitsForTheWorkBeforeItsRetriedNode(t *testing.T) {
+	played(t, "a s<a:a h!<s:f", "a- s- h> r:wf a>").playOn(t, "^h{c!} [c=Q] h+ [c=Q,s=Q] a+ [c=R,s=Q] c+ [s=R]")
+}
+
+// This is case 242, in a repair that is too large to order the continuations of all batches.
+func TestALargeRepairOrdersTheContinuationOfABatchThatItEnters(t *testing.T) {
+	var others, failures strings.Builder
+	for i := range 1000 {
+		fmt.Fprintf(&others, " j%d", i)
+		fmt.Fprintf(&failures, " j%d-", i)
+	}
+	played(t, "a B(h<a:x m) c<B"+others.String(), "a- h+ m-"+failures.String()).playOn(t, "r:wf a> m+ [c=Q] a+ [c=R]")
+}
+
 func TestAddedWaitersAreBounded(t *testing.T) {
 	for _, added := range []int{dag.AddedWaiterLimit, dag.AddedWaiterLimit + 5} {
 		t.Run(fmt.Sprint(added), func(t *testing.T) {
