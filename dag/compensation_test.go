@@ -76,8 +76,10 @@ func TestStopAwaiting(t *testing.T) {
 	}
 }
 
-func TestAnAddedCleanupWaitsForTheWorkBeforeItsRetriedNode(t *testing.T) {
-	played(t, "a s<a:a h!<s:f", "a- s- h> r:wf a>").playOn(t, "^h{c!} [c=Q] h+ [c=Q,s=Q] a+ [c=R,s=Q] c+ [s=R]")
+// If the added job waited for the work upstream of one retried node, another retried node would start before it.
+func TestAJobThatACleanupAddsFinishesFirst(t *testing.T) {
+	played(t, "a s<a h!<1/a:f,s:f", "a- h> r:wf").playOn(t, "^h{c!} h+ [c=R,a=Q] c+ [a=R]")
+	played(t, "a s<a:a h!<s:f", "a- s- h> r:wf a>").playOn(t, "^h{c!} h+ [c=R] a+ [s=Q] c+ [s=R]")
 }
 
 // This is case 242, in a repair that is too large to order the continuations of all batches.

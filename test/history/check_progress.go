@@ -72,7 +72,8 @@ func (c *checker) checkSlots(batch *node) {
 
 // needsOnlySlot reports whether a job certainly has no other node to wait for.
 func (c *checker) needsOnlySlot(n *node) bool {
-	if !n.isSatisfied(afterStep) || n.isWithin(c.mayAwaitBranch) || n.outer.isWithin(func(b *node) bool { return isObsoleteBatch(b) && !b.isNamed }) {
+	skipsIdleMembers := func(b *node) bool { return isObsoleteBatch(b) && (!b.isNamed || b.isNamedByDismissal) }
+	if !n.isSatisfied(afterStep) || n.isWithin(c.mayAwaitBranch) || n.outer.isWithin(skipsIdleMembers) {
 		return false
 	}
 	if !n.isCleanup && !n.wasSatisfied() && !n.mayBeHeld {
