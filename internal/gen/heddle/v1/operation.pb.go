@@ -1832,7 +1832,7 @@ type PlanSummary struct {
 	Jobs int64 `protobuf:"varint,4,opt,name=jobs,proto3" json:"jobs,omitempty"`
 	// True if more jobs may run, for example because a producer adds them, or because more may fail before the retry.
 	AtLeast bool `protobuf:"varint,5,opt,name=at_least,json=atLeast,proto3" json:"at_least,omitempty"`
-	// True if fewer jobs may run, because the command leaves other failures in the run that are not tolerated.
+	// True if fewer jobs may run, because the command leaves cancelled jobs in the run, or failures that are not tolerated.
 	UpTo          bool `protobuf:"varint,6,opt,name=up_to,json=upTo,proto3" json:"up_to,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

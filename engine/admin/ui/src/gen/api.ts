@@ -5009,7 +5009,7 @@ export interface PlanSummary {
   jobs?: Int64;
   /** True if more jobs may run, for example because a producer adds them, or because more may fail before the retry. */
   atLeast?: boolean;
-  /** True if fewer jobs may run, because the command leaves other failures in the run that are not tolerated. */
+  /** True if fewer jobs may run, because the command leaves cancelled jobs in the run, or failures that are not tolerated. */
   upTo?: boolean;
 }
 

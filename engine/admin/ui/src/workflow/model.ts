@@ -72,7 +72,7 @@ function withTolerance(graph: Graph, statuses: readonly ReadonlySignal<CardStatu
   });
 }
 
-/** How soon a changed graph is read again after an error. Its counts are frozen until then. */
+/** How soon a changed graph is read again after an error or an outdated response. Its counts are frozen until then. */
 const GRAPH_RETRY_MS = 3000;
 
 export function useModel(id: string): Model {
@@ -116,10 +116,11 @@ export function useModel(id: string): Model {
     if (scene && version && version !== knownVersion) read.reload();
   }, [version, scene === undefined]);
   useEffect(() => {
-    if (!isOtherVersion || !read.error) return undefined;
+    const isOutdated = read.error !== undefined || (answer?.version ?? 0) < (version ?? 0); // another engine may have older cards
+    if (!isOtherVersion || !isOutdated) return undefined;
     const timer = window.setTimeout(read.reload, GRAPH_RETRY_MS);
     return () => window.clearTimeout(timer);
-  }, [isOtherVersion, read.error]);
+  }, [answer, read.error]);
 
   const stored = live?.workflow ?? (workflowRead.stale ? undefined : workflowRead.data?.workflow);
   const whole = stored && { ...stored, jobs: jobsOf(stored) };

@@ -147,7 +147,8 @@ type WorkflowServiceClient interface {
 	FindIds(context.Context, *connect.Request[v1.FindIdsRequest]) (*connect.Response[v1.FindIdsResponse], error)
 	// List pages through workflows, newest first.
 	List(context.Context, *connect.Request[v1.ListRequest]) (*connect.Response[v1.ListResponse], error)
-	// Graph returns the cards (groups of nodes) that the graph view shows, with their counts.
+	// Graph returns the cards (groups of nodes) that the graph view shows, with their counts. With `merge_batches`, the cards
+	// of a large open run may lack the nodes of the last few seconds.
 	Graph(context.Context, *connect.Request[v1.GraphRequest]) (*connect.Response[v1.GraphResponse], error)
 	// Nodes pages through the nodes of one workflow, ordered by node number.
 	Nodes(context.Context, *connect.Request[v1.NodesRequest]) (*connect.Response[v1.NodesResponse], error)
@@ -725,7 +726,8 @@ type WorkflowServiceHandler interface {
 	FindIds(context.Context, *connect.Request[v1.FindIdsRequest]) (*connect.Response[v1.FindIdsResponse], error)
 	// List pages through workflows, newest first.
 	List(context.Context, *connect.Request[v1.ListRequest]) (*connect.Response[v1.ListResponse], error)
-	// Graph returns the cards (groups of nodes) that the graph view shows, with their counts.
+	// Graph returns the cards (groups of nodes) that the graph view shows, with their counts. With `merge_batches`, the cards
+	// of a large open run may lack the nodes of the last few seconds.
 	Graph(context.Context, *connect.Request[v1.GraphRequest]) (*connect.Response[v1.GraphResponse], error)
 	// Nodes pages through the nodes of one workflow, ordered by node number.
 	Nodes(context.Context, *connect.Request[v1.NodesRequest]) (*connect.Response[v1.NodesResponse], error)

@@ -1012,7 +1012,7 @@ export type PlanSummary = Message<"heddle.v1.PlanSummary"> & {
   atLeast: boolean;
 
   /**
-   * True if fewer jobs may run, because the command leaves other failures in the run that are not tolerated.
+   * True if fewer jobs may run, because the command leaves cancelled jobs in the run, or failures that are not tolerated.
    *
    * @generated from field: bool up_to = 6;
    */

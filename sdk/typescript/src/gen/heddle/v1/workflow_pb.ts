@@ -3498,7 +3498,8 @@ export const WorkflowService: GenService<{
     output: typeof ListResponseSchema;
   },
   /**
-   * Graph returns the cards (groups of nodes) that the graph view shows, with their counts.
+   * Graph returns the cards (groups of nodes) that the graph view shows, with their counts. With `merge_batches`, the cards
+   * of a large open run may lack the nodes of the last few seconds.
    *
    * @generated from rpc heddle.v1.WorkflowService.Graph
    */
