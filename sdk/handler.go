@@ -176,9 +176,9 @@ func encodeThen(ctx context.Context, a *attempt.Attempt, g *Group) (*heddlev1.Gr
 		return nil, noRetryIfInvalid(fmt.Errorf("nodes added with Then: %w", err))
 	}
 	g.builder.noteAccepted(ctx, nil)
-	if hasEnded && len(g.builder.sequences) > 0 {
-		a.WarnOnce("the handler returned nil after its context had ended, so an iterator for Then may have stopped early; " +
-			"if the iterator depends on that context, return the context's error instead")
+	if hasEnded && len(graph.Nodes) > 0 {
+		a.WarnOnce("the handler returned nil after its context had ended, so the source of its jobs for Then may have stopped early; " +
+			"if that source depends on the context, return the context's error instead")
 	}
 	if len(graph.Nodes) == 0 {
 		return nil, nil

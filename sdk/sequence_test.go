@@ -375,11 +375,20 @@ func TestThenWarnsOnceAfterTheHandlerHasReturned(t *testing.T) {
 func TestThenAfterTheContextHasEnded(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(ErrTimeout)
-	output, log := runHandler(ctx, func(ctx context.Context) { Then(ctx).AddAll(jobs(3, noop)) })
-	if output.Err != nil || len(output.Then.GetNodes()) != 3 || !strings.Contains(log.String(), "may have stopped early") {
-		t.Errorf("a late success must count, with a warning: %v, %s", output, log.String())
+	for name, handler := range map[string]func(context.Context){
+		"AddAll": func(ctx context.Context) { Then(ctx).AddAll(jobs(3, noop)) },
+		"a loop": func(ctx context.Context) {
+			for job := range jobs(3, noop) {
+				Then(ctx).Add(job)
+			}
+		},
+	} {
+		output, log := runHandler(ctx, handler)
+		if output.Err != nil || len(output.Then.GetNodes()) != 3 || !strings.Contains(log.String(), "may have stopped early") {
+			t.Errorf("%s: a late success must count, with a warning: %v, %s", name, output, log.String())
+		}
 	}
-	output, _ = runHandler(ctx, func(ctx context.Context) { Then(ctx).AddAll(jobs(0, noop)) })
+	output, _ := runHandler(ctx, func(ctx context.Context) { Then(ctx).AddAll(jobs(0, noop)) })
 	if !errors.Is(output.Err, ErrTimeout) || attempt.ControlOf(output.Err) != nil {
 		t.Errorf("an empty list must cost only the attempt: %v", output.Err)
 	}
