@@ -69,10 +69,10 @@ func TestHundredThousand(t *testing.T) {
 	}
 	p.picture("workflow-100k")
 
+	p.sees(fmt.Sprintf("0 of %d,002 jobs", thousands))
 	s.crew("mailer", 500)
-	p.sees(fmt.Sprintf("of %d,002 jobs", thousands))
 	s.ended(r, heddle.Succeeded)
-	p.sees(fmt.Sprintf("%d,002 of %[1]d,002 jobs", thousands), "succeeded")
+	p.sees(fmt.Sprintf("%d,002 succeeded", thousands))
 	p.click("Timeline")
 	p.sees("mail.send")
 	p.settled()
