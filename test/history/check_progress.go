@@ -72,7 +72,8 @@ func (c *checker) checkSlots(batch *node) {
 
 // needsOnlySlot reports whether a job certainly has no other node to wait for.
 func (c *checker) needsOnlySlot(n *node) bool {
-	skipsIdleMembers := func(b *node) bool { return isObsoleteBatch(b) && (!b.isNamed || (b.isNamedByDismissal && !n.isNamed)) }
+	isAskedFor := n.isNamed || slices.ContainsFunc(n.parents, func(parent *node) bool { return parent.isNamed })
+	skipsIdleMembers := func(b *node) bool { return isObsoleteBatch(b) && (!b.isNamed || b.isNamedByDismissal && !isAskedFor) }
 	if !n.isSatisfied(afterStep) || n.isWithin(c.mayAwaitBranch) || n.outer.isWithin(skipsIdleMembers) {
 		return false
 	}

@@ -126,7 +126,7 @@ func newEndurance(t *testing.T, lasting time.Duration) *endurance {
 	clock := filepath.Join(t.TempDir(), "clock")
 	e.check(wallclock.Follow(clock))
 	t.Setenv(wallclock.Env, clock)
-	t.Setenv("GOGC", "100") // the slack of the heap goal assumes the default, which .ci/run raises
+	t.Setenv("GOGC", "100") // the slack of the heap goal assumes Go's default, which .ci/run raises
 	t.Cleanup(func() { wallclock.Turn(0) })
 	e.World = newWorld(t, func(s *Setup) {
 		s.Old, s.Direct, s.Clock, s.Retention = oldPrograms, true, true, retention
