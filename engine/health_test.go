@@ -20,7 +20,7 @@ import (
 // The symptoms and alarms in docs/operations hold for both kinds of engine, at the leader and at followers.
 
 // threeOf starts three engines of one kind, each with a port.
-func threeOf(t *testing.T, dsn string, discover bool) []*Engine {
+func threeOf(t *testing.T, dsn string, discover bool, changes ...func(*Config)) []*Engine {
 	t.Helper()
 	t.Cleanup(http.DefaultClient.CloseIdleConnections)
 	addrs := porttest.Addrs(t, 3)
@@ -32,6 +32,9 @@ func threeOf(t *testing.T, dsn string, discover bool) []*Engine {
 			c.NodeID, c.Peers, c.ClusterExpect, c.RaftProfile = fmt.Sprint("n", i), addrs, len(addrs), "wan"
 		}
 		c.Listen = addr
+		for _, change := range changes {
+			change(&c)
+		}
 		all = append(all, startEngine(t, c))
 	}
 	return all
