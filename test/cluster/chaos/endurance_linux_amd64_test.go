@@ -276,7 +276,7 @@ func (e *endurance) passDays(lasting time.Duration) (samples []sample) {
 			e.check(e.linger(e.t.Context(), step/3))
 			continue
 		}
-		samples = append(samples, e.measure(step/3))
+		samples = append(samples, e.measure(0, step/3))
 	}
 	return samples
 }
@@ -329,8 +329,9 @@ func (e *endurance) keepOneReign(lasting time.Duration) (samples []sample) {
 	for range count {
 		step := lasting / time.Duration(count)
 		e.makeLeader(e.veteran)
-		e.hurtFor(step*2/3, func() []string { return keepReign })
-		samples = append(samples, e.measure(step/3))
+		// A step can last about a minute, as autovacuum's cycle does. A sample of only a part of each step would miss
+		// that work for many steps in a row, and then include it for as many.
+		samples = append(samples, e.measure(step*2/3, step/3))
 	}
 	if e.veteran.Process() != process {
 		e.t.Error("the veteran was restarted during its reign, so its memory cannot show a leak")

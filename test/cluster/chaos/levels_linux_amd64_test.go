@@ -80,13 +80,15 @@ SELECT array_agg(relname::text),
        (SELECT count(*) FROM pg_stat_activity WHERE backend_type = 'client backend')::float8
   FROM pg_class c WHERE relnamespace = 'heddle'::regnamespace AND relkind IN ('r', 'p') AND NOT relispartition AND relname <> 'oracle_fence'`
 
-// measure lets a time pass without faults, and returns what a job has cost in it, and the sizes of everything at its end.
-func (e *endurance) measure(quiet time.Duration) sample {
-	before := e.readCounters()
+// measure lets a time pass with faults that keep the reign, and then one without faults. It returns what a job has cost in
+// both, and the sizes of everything at the end.
+func (e *endurance) measure(withFaults, quiet time.Duration) sample {
+	began, before := time.Now(), e.readCounters()
+	e.hurtFor(withFaults, func() []string { return keepReign })
 	e.check(e.linger(e.t.Context(), quiet))
 	after := e.readCounters()
 	jobs := max(after["jobs"]-before["jobs"], 1)
-	s := sample{{"the load", "starts a second"}: jobs / max(quiet.Seconds(), 1)}
+	s := sample{{"the load", "starts a second"}: jobs / max(time.Since(began).Seconds(), 1)}
 	delete(after, "jobs")
 	for unit := range after {
 		s[gauge{jobSubject, unit}] = (after[unit] - before[unit]) / jobs
@@ -128,14 +130,12 @@ func (e *endurance) measure(quiet time.Duration) sample {
 
 // readCounters returns the number of starts of handlers as "jobs", and what has been spent so far by its unit.
 func (e *endurance) readCounters() map[string]float64 {
-	var wal, buffers, transactions, cpuSeconds float64
-	for _, n := range e.Cluster.Nodes {
-		cpuSeconds += e.readMetrics(n)["process_cpu_seconds_total"]
-	}
+	var wal, buffers, transactions float64
+	cpuSeconds := e.readMetrics(e.veteran)["process_cpu_seconds_total"]
 	queryRow(e.t, e.Postgres, readCosts, nil, &wal, &buffers, &transactions)
 	e.check(e.supervise())
 	return map[string]float64{
-		"jobs": float64(e.Starts()), "WAL bytes": wal, "buffers": buffers, "transactions": transactions, "ms of the engines' CPU": 1000 * cpuSeconds,
+		"jobs": float64(e.Starts()), "WAL bytes": wal, "buffers": buffers, "transactions": transactions, "ms of the veteran's CPU": 1000 * cpuSeconds,
 	}
 }
 
