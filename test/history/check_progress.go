@@ -72,8 +72,7 @@ func (c *checker) checkSlots(batch *node) {
 
 // needsOnlySlot reports whether a job certainly has no other node to wait for.
 func (c *checker) needsOnlySlot(n *node) bool {
-	isAskedFor := n.isNamed || slices.ContainsFunc(n.parents, func(parent *node) bool { return parent.isNamed })
-	skipsIdleMembers := func(b *node) bool { return isObsoleteBatch(b) && (!b.isNamed || b.isNamedByDismissal && !isAskedFor) }
+	skipsIdleMembers := func(b *node) bool { return isObsoleteBatch(b) && (!b.isNamed || b.isNamedByDismissal && !n.isInNamedChain()) }
 	if !n.isSatisfied(afterStep) || n.isWithin(c.mayAwaitBranch) || n.outer.isWithin(skipsIdleMembers) {
 		return false
 	}
@@ -90,4 +89,14 @@ func (c *checker) needsOnlySlot(n *node) bool {
 		}
 	}
 	return true
+}
+
+// isInNamedChain reports whether a repair has named the node, one of its parents, or a node that it continues.
+func (n *node) isInNamedChain() bool {
+	for i, parent := range n.parents {
+		if parent.isNamed || isContinuation(n.edges[i]) && parent.isInNamedChain() {
+			return true
+		}
+	}
+	return n.isNamed
 }
