@@ -72,7 +72,9 @@ func (c *checker) checkSlots(batch *node) {
 
 // needsOnlySlot reports whether a job certainly has no other node to wait for.
 func (c *checker) needsOnlySlot(n *node) bool {
-	skipsIdleMembers := func(b *node) bool { return isObsoleteBatch(b) && (!b.isNamed || b.isNamedByDismissal && !n.isInNamedChain()) }
+	skipsIdleMembers := func(b *node) bool {
+		return isObsoleteBatch(b) && (!b.isNamed || b.isNamedByDismissal && !n.isInNamedChain())
+	}
 	if !n.isSatisfied(afterStep) || n.isWithin(c.mayAwaitBranch) || n.outer.isWithin(skipsIdleMembers) {
 		return false
 	}
