@@ -72,9 +72,8 @@ func (c *checker) checkSlots(batch *node) {
 
 // needsOnlySlot reports whether a job certainly has no other node to wait for.
 func (c *checker) needsOnlySlot(n *node) bool {
-	skipsIdleMembers := func(b *node) bool {
-		return isObsoleteBatch(b) && (!b.isNamed || b.isNamedByDismissal && !n.isInNamedChain())
-	}
+	isAskedFor := n.isNamed || slices.ContainsFunc(n.parents, isNamed) || n.findUpstream(isNamed) != nil
+	skipsIdleMembers := func(b *node) bool { return isObsoleteBatch(b) && (!b.isNamed || b.isNamedByDismissal && !isAskedFor) }
 	if !n.isSatisfied(afterStep) || n.isWithin(c.mayAwaitBranch) || n.outer.isWithin(skipsIdleMembers) {
 		return false
 	}
@@ -91,14 +90,4 @@ func (c *checker) needsOnlySlot(n *node) bool {
 		}
 	}
 	return true
-}
-
-// isInNamedChain reports whether a repair has named the node, one of its parents, or a node that it continues.
-func (n *node) isInNamedChain() bool {
-	for i, parent := range n.parents {
-		if parent.isNamed || isContinuation(n.edges[i]) && parent.isInNamedChain() {
-			return true
-		}
-	}
-	return n.isNamed
 }
