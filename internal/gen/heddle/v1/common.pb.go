@@ -3051,7 +3051,7 @@ type Event struct {
 	//
 	// - Lifecycle events: "submitted", "attempt", "ended", "batch ended", "workflow ended".
 	// - Operator actions: "retry", "cancel", "force cancel", "dismiss", "give up", "pause", "resume", "run now",
-	//   "append", "seal".
+	//   "move", "append", "seal".
 	// - Wait events: "signal", "reject", "signal not taken" (another signal arrived first), "signal dropped" (a retry
 	//   discarded a buffered signal).
 	// - Flow events: "marked" (the engine set a compensation status), "dismiss mark", "waive undo", "replace answer".

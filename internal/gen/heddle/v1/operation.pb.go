@@ -49,20 +49,28 @@ const (
 	// Restarts flows from a given call, discarding that call and all later ones, as RetryRequest.from_call does. It
 	// applies to both unfinished and finished flows, including flows that succeeded.
 	Action_ACTION_RETRY_FROM Action = 8
+	// Repeats jobs that have run, as WorkflowService.Rerun does. The selected jobs of one run are rerun together, oldest run
+	// first.
+	Action_ACTION_RERUN Action = 9
+	// Moves unfinished jobs to another queue or priority. It skips running jobs and waits. If the filter selects a whole
+	// run or batch, jobs that are added to it later inherit the new priority, but not the queue.
+	Action_ACTION_MOVE Action = 10
 )
 
 // Enum value maps for Action.
 var (
 	Action_name = map[int32]string{
-		0: "ACTION_UNSPECIFIED",
-		1: "ACTION_RETRY",
-		2: "ACTION_CANCEL",
-		3: "ACTION_DISMISS",
-		4: "ACTION_DELETE",
-		5: "ACTION_RUN_NOW",
-		6: "ACTION_DISMISS_MARK",
-		7: "ACTION_POST",
-		8: "ACTION_RETRY_FROM",
+		0:  "ACTION_UNSPECIFIED",
+		1:  "ACTION_RETRY",
+		2:  "ACTION_CANCEL",
+		3:  "ACTION_DISMISS",
+		4:  "ACTION_DELETE",
+		5:  "ACTION_RUN_NOW",
+		6:  "ACTION_DISMISS_MARK",
+		7:  "ACTION_POST",
+		8:  "ACTION_RETRY_FROM",
+		9:  "ACTION_RERUN",
+		10: "ACTION_MOVE",
 	}
 	Action_value = map[string]int32{
 		"ACTION_UNSPECIFIED":  0,
@@ -74,6 +82,8 @@ var (
 		"ACTION_DISMISS_MARK": 6,
 		"ACTION_POST":         7,
 		"ACTION_RETRY_FROM":   8,
+		"ACTION_RERUN":        9,
+		"ACTION_MOVE":         10,
 	}
 )
 
@@ -104,6 +114,69 @@ func (Action) EnumDescriptor() ([]byte, []int) {
 	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{0}
 }
 
+// Move is the destination of ACTION_MOVE. Set `queue`, `priority` or both; the jobs keep their value of the other.
+type Move struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Queue string                 `protobuf:"bytes,1,opt,name=queue,proto3" json:"queue,omitempty"`
+	// As in JobSpec, or 0 to keep the priority.
+	Priority int32 `protobuf:"varint,2,opt,name=priority,proto3" json:"priority,omitempty"`
+	// If false, Start is rejected unless connected workers take the jobs' kinds from `queue`.
+	WithoutWorker bool `protobuf:"varint,3,opt,name=without_worker,json=withoutWorker,proto3" json:"without_worker,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Move) Reset() {
+	*x = Move{}
+	mi := &file_heddle_v1_operation_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Move) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Move) ProtoMessage() {}
+
+func (x *Move) ProtoReflect() protoreflect.Message {
+	mi := &file_heddle_v1_operation_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Move.ProtoReflect.Descriptor instead.
+func (*Move) Descriptor() ([]byte, []int) {
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *Move) GetQueue() string {
+	if x != nil {
+		return x.Queue
+	}
+	return ""
+}
+
+func (x *Move) GetPriority() int32 {
+	if x != nil {
+		return x.Priority
+	}
+	return 0
+}
+
+func (x *Move) GetWithoutWorker() bool {
+	if x != nil {
+		return x.WithoutWorker
+	}
+	return false
+}
+
 // Selection specifies the jobs for an operation: a list of IDs, a filter, or all jobs.
 type Selection struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -131,7 +204,7 @@ type Selection struct {
 
 func (x *Selection) Reset() {
 	*x = Selection{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[0]
+	mi := &file_heddle_v1_operation_proto_msgTypes[1]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -143,7 +216,7 @@ func (x *Selection) String() string {
 func (*Selection) ProtoMessage() {}
 
 func (x *Selection) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[0]
+	mi := &file_heddle_v1_operation_proto_msgTypes[1]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -156,7 +229,7 @@ func (x *Selection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Selection.ProtoReflect.Descriptor instead.
 func (*Selection) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{0}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{1}
 }
 
 func (x *Selection) GetIds() []string {
@@ -248,15 +321,20 @@ type Operation struct {
 	Despite        []string `protobuf:"bytes,27,rep,name=despite,proto3" json:"despite,omitempty"`
 	// The first 10,000 runs that a retry or dismissal has refused. Their jobs count in `passed_over`. Lists have only
 	// `refused_runs`, which is their number.
-	Refused       []*RefusedRun `protobuf:"bytes,28,rep,name=refused,proto3" json:"refused,omitempty"`
-	RefusedRuns   int64         `protobuf:"varint,29,opt,name=refused_runs,json=refusedRuns,proto3" json:"refused_runs,omitempty"`
+	Refused     []*RefusedRun `protobuf:"bytes,28,rep,name=refused,proto3" json:"refused,omitempty"`
+	RefusedRuns int64         `protobuf:"varint,29,opt,name=refused_runs,json=refusedRuns,proto3" json:"refused_runs,omitempty"`
+	// As in OperationServiceStartRequest.
+	Skip          bool  `protobuf:"varint,30,opt,name=skip,proto3" json:"skip,omitempty"`
+	Only          bool  `protobuf:"varint,31,opt,name=only,proto3" json:"only,omitempty"`
+	Unstarted     bool  `protobuf:"varint,32,opt,name=unstarted,proto3" json:"unstarted,omitempty"`
+	Move          *Move `protobuf:"bytes,33,opt,name=move,proto3" json:"move,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Operation) Reset() {
 	*x = Operation{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[1]
+	mi := &file_heddle_v1_operation_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -268,7 +346,7 @@ func (x *Operation) String() string {
 func (*Operation) ProtoMessage() {}
 
 func (x *Operation) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[1]
+	mi := &file_heddle_v1_operation_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -281,7 +359,7 @@ func (x *Operation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Operation.ProtoReflect.Descriptor instead.
 func (*Operation) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{1}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *Operation) GetId() string {
@@ -487,6 +565,34 @@ func (x *Operation) GetRefusedRuns() int64 {
 	return 0
 }
 
+func (x *Operation) GetSkip() bool {
+	if x != nil {
+		return x.Skip
+	}
+	return false
+}
+
+func (x *Operation) GetOnly() bool {
+	if x != nil {
+		return x.Only
+	}
+	return false
+}
+
+func (x *Operation) GetUnstarted() bool {
+	if x != nil {
+		return x.Unstarted
+	}
+	return false
+}
+
+func (x *Operation) GetMove() *Move {
+	if x != nil {
+		return x.Move
+	}
+	return nil
+}
+
 // RefusedRun is a run that a bulk repair has left unchanged, for example because its refund has run.
 type RefusedRun struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -499,7 +605,7 @@ type RefusedRun struct {
 
 func (x *RefusedRun) Reset() {
 	*x = RefusedRun{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[2]
+	mi := &file_heddle_v1_operation_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -511,7 +617,7 @@ func (x *RefusedRun) String() string {
 func (*RefusedRun) ProtoMessage() {}
 
 func (x *RefusedRun) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[2]
+	mi := &file_heddle_v1_operation_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -524,7 +630,7 @@ func (x *RefusedRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RefusedRun.ProtoReflect.Descriptor instead.
 func (*RefusedRun) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{2}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *RefusedRun) GetId() string {
@@ -558,13 +664,17 @@ type OperationServiceCountRequest struct {
 	SkipInDoubt    bool     `protobuf:"varint,9,opt,name=skip_in_doubt,json=skipInDoubt,proto3" json:"skip_in_doubt,omitempty"`
 	IncludeOmitted bool     `protobuf:"varint,10,opt,name=include_omitted,json=includeOmitted,proto3" json:"include_omitted,omitempty"`
 	Despite        []string `protobuf:"bytes,11,rep,name=despite,proto3" json:"despite,omitempty"`
+	Skip           bool     `protobuf:"varint,12,opt,name=skip,proto3" json:"skip,omitempty"`
+	Only           bool     `protobuf:"varint,13,opt,name=only,proto3" json:"only,omitempty"`
+	Unstarted      bool     `protobuf:"varint,14,opt,name=unstarted,proto3" json:"unstarted,omitempty"`
+	Move           *Move    `protobuf:"bytes,15,opt,name=move,proto3" json:"move,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
 
 func (x *OperationServiceCountRequest) Reset() {
 	*x = OperationServiceCountRequest{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[3]
+	mi := &file_heddle_v1_operation_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -576,7 +686,7 @@ func (x *OperationServiceCountRequest) String() string {
 func (*OperationServiceCountRequest) ProtoMessage() {}
 
 func (x *OperationServiceCountRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[3]
+	mi := &file_heddle_v1_operation_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -589,7 +699,7 @@ func (x *OperationServiceCountRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationServiceCountRequest.ProtoReflect.Descriptor instead.
 func (*OperationServiceCountRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{3}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *OperationServiceCountRequest) GetAction() Action {
@@ -669,6 +779,34 @@ func (x *OperationServiceCountRequest) GetDespite() []string {
 	return nil
 }
 
+func (x *OperationServiceCountRequest) GetSkip() bool {
+	if x != nil {
+		return x.Skip
+	}
+	return false
+}
+
+func (x *OperationServiceCountRequest) GetOnly() bool {
+	if x != nil {
+		return x.Only
+	}
+	return false
+}
+
+func (x *OperationServiceCountRequest) GetUnstarted() bool {
+	if x != nil {
+		return x.Unstarted
+	}
+	return false
+}
+
+func (x *OperationServiceCountRequest) GetMove() *Move {
+	if x != nil {
+		return x.Move
+	}
+	return nil
+}
+
 type OperationServiceCountResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of jobs that would change. ACTION_DELETE removes entire workflows, so it counts all of their jobs. If
@@ -704,14 +842,17 @@ type OperationServiceCountResponse struct {
 	// The number of runs that the operation would refuse. Their jobs count in `passed_over`.
 	RefusedRuns int64 `protobuf:"varint,27,opt,name=refused_runs,json=refusedRuns,proto3" json:"refused_runs,omitempty"`
 	// The further values for `despite` with which it would also accept the runs whose failure branches have run.
-	Despite       []string `protobuf:"bytes,28,rep,name=despite,proto3" json:"despite,omitempty"`
+	Despite []string `protobuf:"bytes,28,rep,name=despite,proto3" json:"despite,omitempty"`
+	// For ACTION_MOVE, a warning that no connected worker would run the jobs, or empty. It is also included in `notes`.
+	// Set Move.without_worker if the user accepts it.
+	NoWorker      string `protobuf:"bytes,40,opt,name=no_worker,json=noWorker,proto3" json:"no_worker,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *OperationServiceCountResponse) Reset() {
 	*x = OperationServiceCountResponse{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[4]
+	mi := &file_heddle_v1_operation_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -723,7 +864,7 @@ func (x *OperationServiceCountResponse) String() string {
 func (*OperationServiceCountResponse) ProtoMessage() {}
 
 func (x *OperationServiceCountResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[4]
+	mi := &file_heddle_v1_operation_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -736,7 +877,7 @@ func (x *OperationServiceCountResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationServiceCountResponse.ProtoReflect.Descriptor instead.
 func (*OperationServiceCountResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{4}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *OperationServiceCountResponse) GetJobs() int64 {
@@ -858,6 +999,13 @@ func (x *OperationServiceCountResponse) GetDespite() []string {
 	return nil
 }
 
+func (x *OperationServiceCountResponse) GetNoWorker() string {
+	if x != nil {
+		return x.NoWorker
+	}
+	return ""
+}
+
 // StartedRuns lists runs that the selected runs started, directly or indirectly, but that will not be cancelled or
 // deleted with them. For a cancellation, only unfinished runs are listed.
 type StartedRuns struct {
@@ -872,7 +1020,7 @@ type StartedRuns struct {
 
 func (x *StartedRuns) Reset() {
 	*x = StartedRuns{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[5]
+	mi := &file_heddle_v1_operation_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -884,7 +1032,7 @@ func (x *StartedRuns) String() string {
 func (*StartedRuns) ProtoMessage() {}
 
 func (x *StartedRuns) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[5]
+	mi := &file_heddle_v1_operation_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -897,7 +1045,7 @@ func (x *StartedRuns) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartedRuns.ProtoReflect.Descriptor instead.
 func (*StartedRuns) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{5}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *StartedRuns) GetRuns() []*StartedRun {
@@ -930,7 +1078,7 @@ type StartedRun struct {
 
 func (x *StartedRun) Reset() {
 	*x = StartedRun{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[6]
+	mi := &file_heddle_v1_operation_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -942,7 +1090,7 @@ func (x *StartedRun) String() string {
 func (*StartedRun) ProtoMessage() {}
 
 func (x *StartedRun) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[6]
+	mi := &file_heddle_v1_operation_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -955,7 +1103,7 @@ func (x *StartedRun) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartedRun.ProtoReflect.Descriptor instead.
 func (*StartedRun) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{6}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *StartedRun) GetId() string {
@@ -1024,14 +1172,21 @@ type OperationServiceStartRequest struct {
 	// other such work unchanged, and lists them in Operation.refused.
 	Despite []string `protobuf:"bytes,14,rep,name=despite,proto3" json:"despite,omitempty"`
 	// For ACTION_POST: see PostRequest.typed_value.
-	TypedValue    bool `protobuf:"varint,15,opt,name=typed_value,json=typedValue,proto3" json:"typed_value,omitempty"`
+	TypedValue bool `protobuf:"varint,15,opt,name=typed_value,json=typedValue,proto3" json:"typed_value,omitempty"`
+	// For ACTION_DISMISS, as in DismissRequest.
+	Skip bool `protobuf:"varint,16,opt,name=skip,proto3" json:"skip,omitempty"`
+	// For ACTION_RERUN, as in RerunRequest. The omitted jobs count in Operation.passed_over.
+	Only      bool `protobuf:"varint,17,opt,name=only,proto3" json:"only,omitempty"`
+	Unstarted bool `protobuf:"varint,18,opt,name=unstarted,proto3" json:"unstarted,omitempty"`
+	// For ACTION_MOVE.
+	Move          *Move `protobuf:"bytes,19,opt,name=move,proto3" json:"move,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *OperationServiceStartRequest) Reset() {
 	*x = OperationServiceStartRequest{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[7]
+	mi := &file_heddle_v1_operation_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1043,7 +1198,7 @@ func (x *OperationServiceStartRequest) String() string {
 func (*OperationServiceStartRequest) ProtoMessage() {}
 
 func (x *OperationServiceStartRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[7]
+	mi := &file_heddle_v1_operation_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1056,7 +1211,7 @@ func (x *OperationServiceStartRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationServiceStartRequest.ProtoReflect.Descriptor instead.
 func (*OperationServiceStartRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{7}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *OperationServiceStartRequest) GetId() string {
@@ -1171,6 +1326,34 @@ func (x *OperationServiceStartRequest) GetTypedValue() bool {
 	return false
 }
 
+func (x *OperationServiceStartRequest) GetSkip() bool {
+	if x != nil {
+		return x.Skip
+	}
+	return false
+}
+
+func (x *OperationServiceStartRequest) GetOnly() bool {
+	if x != nil {
+		return x.Only
+	}
+	return false
+}
+
+func (x *OperationServiceStartRequest) GetUnstarted() bool {
+	if x != nil {
+		return x.Unstarted
+	}
+	return false
+}
+
+func (x *OperationServiceStartRequest) GetMove() *Move {
+	if x != nil {
+		return x.Move
+	}
+	return nil
+}
+
 type OperationServiceStartResponse struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Operation *Operation             `protobuf:"bytes,1,opt,name=operation,proto3" json:"operation,omitempty"`
@@ -1182,7 +1365,7 @@ type OperationServiceStartResponse struct {
 
 func (x *OperationServiceStartResponse) Reset() {
 	*x = OperationServiceStartResponse{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[8]
+	mi := &file_heddle_v1_operation_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1194,7 +1377,7 @@ func (x *OperationServiceStartResponse) String() string {
 func (*OperationServiceStartResponse) ProtoMessage() {}
 
 func (x *OperationServiceStartResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[8]
+	mi := &file_heddle_v1_operation_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1207,7 +1390,7 @@ func (x *OperationServiceStartResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationServiceStartResponse.ProtoReflect.Descriptor instead.
 func (*OperationServiceStartResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{8}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *OperationServiceStartResponse) GetOperation() *Operation {
@@ -1233,7 +1416,7 @@ type OperationServiceGetRequest struct {
 
 func (x *OperationServiceGetRequest) Reset() {
 	*x = OperationServiceGetRequest{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[9]
+	mi := &file_heddle_v1_operation_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1245,7 +1428,7 @@ func (x *OperationServiceGetRequest) String() string {
 func (*OperationServiceGetRequest) ProtoMessage() {}
 
 func (x *OperationServiceGetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[9]
+	mi := &file_heddle_v1_operation_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1258,7 +1441,7 @@ func (x *OperationServiceGetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationServiceGetRequest.ProtoReflect.Descriptor instead.
 func (*OperationServiceGetRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{9}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *OperationServiceGetRequest) GetId() string {
@@ -1277,7 +1460,7 @@ type OperationServiceGetResponse struct {
 
 func (x *OperationServiceGetResponse) Reset() {
 	*x = OperationServiceGetResponse{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[10]
+	mi := &file_heddle_v1_operation_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1289,7 +1472,7 @@ func (x *OperationServiceGetResponse) String() string {
 func (*OperationServiceGetResponse) ProtoMessage() {}
 
 func (x *OperationServiceGetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[10]
+	mi := &file_heddle_v1_operation_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1302,7 +1485,7 @@ func (x *OperationServiceGetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationServiceGetResponse.ProtoReflect.Descriptor instead.
 func (*OperationServiceGetResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{10}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *OperationServiceGetResponse) GetOperation() *Operation {
@@ -1324,7 +1507,7 @@ type OperationServiceListRequest struct {
 
 func (x *OperationServiceListRequest) Reset() {
 	*x = OperationServiceListRequest{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[11]
+	mi := &file_heddle_v1_operation_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1336,7 +1519,7 @@ func (x *OperationServiceListRequest) String() string {
 func (*OperationServiceListRequest) ProtoMessage() {}
 
 func (x *OperationServiceListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[11]
+	mi := &file_heddle_v1_operation_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1349,7 +1532,7 @@ func (x *OperationServiceListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationServiceListRequest.ProtoReflect.Descriptor instead.
 func (*OperationServiceListRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{11}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *OperationServiceListRequest) GetRunning() bool {
@@ -1383,7 +1566,7 @@ type OperationServiceListResponse struct {
 
 func (x *OperationServiceListResponse) Reset() {
 	*x = OperationServiceListResponse{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[12]
+	mi := &file_heddle_v1_operation_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1395,7 +1578,7 @@ func (x *OperationServiceListResponse) String() string {
 func (*OperationServiceListResponse) ProtoMessage() {}
 
 func (x *OperationServiceListResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[12]
+	mi := &file_heddle_v1_operation_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1408,7 +1591,7 @@ func (x *OperationServiceListResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationServiceListResponse.ProtoReflect.Descriptor instead.
 func (*OperationServiceListResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{12}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *OperationServiceListResponse) GetOperations() []*Operation {
@@ -1434,7 +1617,7 @@ type OperationServiceStopRequest struct {
 
 func (x *OperationServiceStopRequest) Reset() {
 	*x = OperationServiceStopRequest{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[13]
+	mi := &file_heddle_v1_operation_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1446,7 +1629,7 @@ func (x *OperationServiceStopRequest) String() string {
 func (*OperationServiceStopRequest) ProtoMessage() {}
 
 func (x *OperationServiceStopRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[13]
+	mi := &file_heddle_v1_operation_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1459,7 +1642,7 @@ func (x *OperationServiceStopRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationServiceStopRequest.ProtoReflect.Descriptor instead.
 func (*OperationServiceStopRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{13}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *OperationServiceStopRequest) GetId() string {
@@ -1477,7 +1660,7 @@ type OperationServiceStopResponse struct {
 
 func (x *OperationServiceStopResponse) Reset() {
 	*x = OperationServiceStopResponse{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[14]
+	mi := &file_heddle_v1_operation_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1489,7 +1672,7 @@ func (x *OperationServiceStopResponse) String() string {
 func (*OperationServiceStopResponse) ProtoMessage() {}
 
 func (x *OperationServiceStopResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[14]
+	mi := &file_heddle_v1_operation_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1502,7 +1685,7 @@ func (x *OperationServiceStopResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationServiceStopResponse.ProtoReflect.Descriptor instead.
 func (*OperationServiceStopResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{14}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{15}
 }
 
 type OperationServicePlanRequest struct {
@@ -1519,7 +1702,7 @@ type OperationServicePlanRequest struct {
 
 func (x *OperationServicePlanRequest) Reset() {
 	*x = OperationServicePlanRequest{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[15]
+	mi := &file_heddle_v1_operation_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1531,7 +1714,7 @@ func (x *OperationServicePlanRequest) String() string {
 func (*OperationServicePlanRequest) ProtoMessage() {}
 
 func (x *OperationServicePlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[15]
+	mi := &file_heddle_v1_operation_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1544,7 +1727,7 @@ func (x *OperationServicePlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationServicePlanRequest.ProtoReflect.Descriptor instead.
 func (*OperationServicePlanRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{15}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *OperationServicePlanRequest) GetCommands() []*PlannedCommand {
@@ -1589,7 +1772,7 @@ type PlannedCommand struct {
 
 func (x *PlannedCommand) Reset() {
 	*x = PlannedCommand{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[16]
+	mi := &file_heddle_v1_operation_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1601,7 +1784,7 @@ func (x *PlannedCommand) String() string {
 func (*PlannedCommand) ProtoMessage() {}
 
 func (x *PlannedCommand) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[16]
+	mi := &file_heddle_v1_operation_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1614,7 +1797,7 @@ func (x *PlannedCommand) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlannedCommand.ProtoReflect.Descriptor instead.
 func (*PlannedCommand) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{16}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PlannedCommand) GetCommand() isPlannedCommand_Command {
@@ -1773,7 +1956,7 @@ type OperationServicePlanResponse struct {
 
 func (x *OperationServicePlanResponse) Reset() {
 	*x = OperationServicePlanResponse{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[17]
+	mi := &file_heddle_v1_operation_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1785,7 +1968,7 @@ func (x *OperationServicePlanResponse) String() string {
 func (*OperationServicePlanResponse) ProtoMessage() {}
 
 func (x *OperationServicePlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[17]
+	mi := &file_heddle_v1_operation_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1798,7 +1981,7 @@ func (x *OperationServicePlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationServicePlanResponse.ProtoReflect.Descriptor instead.
 func (*OperationServicePlanResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{17}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *OperationServicePlanResponse) GetPlans() []*Plan {
@@ -1857,7 +2040,7 @@ type Plan struct {
 
 func (x *Plan) Reset() {
 	*x = Plan{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[18]
+	mi := &file_heddle_v1_operation_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1869,7 +2052,7 @@ func (x *Plan) String() string {
 func (*Plan) ProtoMessage() {}
 
 func (x *Plan) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[18]
+	mi := &file_heddle_v1_operation_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1882,7 +2065,7 @@ func (x *Plan) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Plan.ProtoReflect.Descriptor instead.
 func (*Plan) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{18}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Plan) GetRefused() string {
@@ -2015,7 +2198,7 @@ type OperationServiceAdviseRequest struct {
 
 func (x *OperationServiceAdviseRequest) Reset() {
 	*x = OperationServiceAdviseRequest{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[19]
+	mi := &file_heddle_v1_operation_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2027,7 +2210,7 @@ func (x *OperationServiceAdviseRequest) String() string {
 func (*OperationServiceAdviseRequest) ProtoMessage() {}
 
 func (x *OperationServiceAdviseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[19]
+	mi := &file_heddle_v1_operation_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2040,7 +2223,7 @@ func (x *OperationServiceAdviseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationServiceAdviseRequest.ProtoReflect.Descriptor instead.
 func (*OperationServiceAdviseRequest) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{19}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *OperationServiceAdviseRequest) GetWorkflowId() string {
@@ -2070,7 +2253,7 @@ type OperationServiceAdviseResponse struct {
 
 func (x *OperationServiceAdviseResponse) Reset() {
 	*x = OperationServiceAdviseResponse{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[20]
+	mi := &file_heddle_v1_operation_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2082,7 +2265,7 @@ func (x *OperationServiceAdviseResponse) String() string {
 func (*OperationServiceAdviseResponse) ProtoMessage() {}
 
 func (x *OperationServiceAdviseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[20]
+	mi := &file_heddle_v1_operation_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2095,7 +2278,7 @@ func (x *OperationServiceAdviseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperationServiceAdviseResponse.ProtoReflect.Descriptor instead.
 func (*OperationServiceAdviseResponse) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{20}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *OperationServiceAdviseResponse) GetSteps() []*AdviceStep {
@@ -2143,7 +2326,7 @@ type AdviceStep struct {
 
 func (x *AdviceStep) Reset() {
 	*x = AdviceStep{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[21]
+	mi := &file_heddle_v1_operation_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2155,7 +2338,7 @@ func (x *AdviceStep) String() string {
 func (*AdviceStep) ProtoMessage() {}
 
 func (x *AdviceStep) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[21]
+	mi := &file_heddle_v1_operation_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2168,7 +2351,7 @@ func (x *AdviceStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdviceStep.ProtoReflect.Descriptor instead.
 func (*AdviceStep) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{21}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *AdviceStep) GetCommand() string {
@@ -2276,7 +2459,7 @@ type PlanSummary struct {
 
 func (x *PlanSummary) Reset() {
 	*x = PlanSummary{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[22]
+	mi := &file_heddle_v1_operation_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2288,7 +2471,7 @@ func (x *PlanSummary) String() string {
 func (*PlanSummary) ProtoMessage() {}
 
 func (x *PlanSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[22]
+	mi := &file_heddle_v1_operation_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2301,7 +2484,7 @@ func (x *PlanSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanSummary.ProtoReflect.Descriptor instead.
 func (*PlanSummary) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{22}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PlanSummary) GetRuns() string {
@@ -2363,7 +2546,7 @@ type PlannedCard struct {
 
 func (x *PlannedCard) Reset() {
 	*x = PlannedCard{}
-	mi := &file_heddle_v1_operation_proto_msgTypes[23]
+	mi := &file_heddle_v1_operation_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2375,7 +2558,7 @@ func (x *PlannedCard) String() string {
 func (*PlannedCard) ProtoMessage() {}
 
 func (x *PlannedCard) ProtoReflect() protoreflect.Message {
-	mi := &file_heddle_v1_operation_proto_msgTypes[23]
+	mi := &file_heddle_v1_operation_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2388,7 +2571,7 @@ func (x *PlannedCard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlannedCard.ProtoReflect.Descriptor instead.
 func (*PlannedCard) Descriptor() ([]byte, []int) {
-	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{23}
+	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PlannedCard) GetGroup() int32 {
@@ -2423,7 +2606,11 @@ var File_heddle_v1_operation_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\n" +
-	"\x19heddle/v1/operation.proto\x12\theddle.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16heddle/v1/common.proto\x1a\x15heddle/v1/queue.proto\x1a\x18heddle/v1/workflow.proto\"\xe3\x01\n" +
+	"\x19heddle/v1/operation.proto\x12\theddle.v1\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x16heddle/v1/common.proto\x1a\x15heddle/v1/queue.proto\x1a\x18heddle/v1/workflow.proto\"_\n" +
+	"\x04Move\x12\x14\n" +
+	"\x05queue\x18\x01 \x01(\tR\x05queue\x12\x1a\n" +
+	"\bpriority\x18\x02 \x01(\x05R\bpriority\x12%\n" +
+	"\x0ewithout_worker\x18\x03 \x01(\bR\rwithoutWorker\"\xe3\x01\n" +
 	"\tSelection\x12\x10\n" +
 	"\x03ids\x18\x01 \x03(\tR\x03ids\x12,\n" +
 	"\x06filter\x18\x02 \x01(\v2\x14.heddle.v1.JobFilterR\x06filter\x12\x10\n" +
@@ -2431,7 +2618,7 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\vwhole_flows\x18\x04 \x01(\bR\n" +
 	"wholeFlows\x12)\n" +
 	"\x10tagged_workflows\x18\x05 \x01(\bR\x0ftaggedWorkflows\x128\n" +
-	"\x0ffound_in_states\x18\x06 \x03(\x0e2\x10.heddle.v1.StateR\rfoundInStates\"\x94\a\n" +
+	"\x0ffound_in_states\x18\x06 \x03(\x0e2\x10.heddle.v1.StateR\rfoundInStates\"\xff\a\n" +
 	"\tOperation\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x11.heddle.v1.ActionR\x06action\x122\n" +
@@ -2466,11 +2653,15 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x0finclude_omitted\x18\x1a \x01(\bR\x0eincludeOmitted\x12\x18\n" +
 	"\adespite\x18\x1b \x03(\tR\adespite\x12/\n" +
 	"\arefused\x18\x1c \x03(\v2\x15.heddle.v1.RefusedRunR\arefused\x12!\n" +
-	"\frefused_runs\x18\x1d \x01(\x03R\vrefusedRuns\"4\n" +
+	"\frefused_runs\x18\x1d \x01(\x03R\vrefusedRuns\x12\x12\n" +
+	"\x04skip\x18\x1e \x01(\bR\x04skip\x12\x12\n" +
+	"\x04only\x18\x1f \x01(\bR\x04only\x12\x1c\n" +
+	"\tunstarted\x18  \x01(\bR\tunstarted\x12#\n" +
+	"\x04move\x18! \x01(\v2\x0f.heddle.v1.MoveR\x04move\"4\n" +
 	"\n" +
 	"RefusedRun\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x98\x03\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x83\x04\n" +
 	"\x1cOperationServiceCountRequest\x12)\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x11.heddle.v1.ActionR\x06action\x122\n" +
 	"\tselection\x18\x02 \x01(\v2\x14.heddle.v1.SelectionR\tselection\x12\x14\n" +
@@ -2485,7 +2676,11 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\rskip_in_doubt\x18\t \x01(\bR\vskipInDoubt\x12'\n" +
 	"\x0finclude_omitted\x18\n" +
 	" \x01(\bR\x0eincludeOmitted\x12\x18\n" +
-	"\adespite\x18\v \x03(\tR\adespite\"\xbc\x04\n" +
+	"\adespite\x18\v \x03(\tR\adespite\x12\x12\n" +
+	"\x04skip\x18\f \x01(\bR\x04skip\x12\x12\n" +
+	"\x04only\x18\r \x01(\bR\x04only\x12\x1c\n" +
+	"\tunstarted\x18\x0e \x01(\bR\tunstarted\x12#\n" +
+	"\x04move\x18\x0f \x01(\v2\x0f.heddle.v1.MoveR\x04move\"\xd9\x04\n" +
 	"\x1dOperationServiceCountResponse\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x03R\x04jobs\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\x12\x1c\n" +
@@ -2507,7 +2702,8 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"incomplete\x120\n" +
 	"\asummary\x18\x1a \x01(\v2\x16.heddle.v1.PlanSummaryR\asummary\x12!\n" +
 	"\frefused_runs\x18\x1b \x01(\x03R\vrefusedRuns\x12\x18\n" +
-	"\adespite\x18\x1c \x03(\tR\adespite\"L\n" +
+	"\adespite\x18\x1c \x03(\tR\adespite\x12\x1b\n" +
+	"\tno_worker\x18( \x01(\tR\bnoWorker\"L\n" +
 	"\vStartedRuns\x12)\n" +
 	"\x04runs\x18\x01 \x03(\v2\x15.heddle.v1.StartedRunR\x04runs\x12\x12\n" +
 	"\x04more\x18\x02 \x01(\bR\x04more\"\\\n" +
@@ -2516,7 +2712,7 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04kind\x18\x02 \x01(\tR\x04kind\x12\x16\n" +
 	"\x06unique\x18\x03 \x01(\tR\x06unique\x12\x12\n" +
-	"\x04open\x18\x04 \x01(\bR\x04open\"\xfe\x04\n" +
+	"\x04open\x18\x04 \x01(\bR\x04open\"\xe9\x05\n" +
 	"\x1cOperationServiceStartRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12)\n" +
 	"\x06action\x18\x02 \x01(\x0e2\x11.heddle.v1.ActionR\x06action\x122\n" +
@@ -2538,7 +2734,11 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x0finclude_omitted\x18\r \x01(\bR\x0eincludeOmitted\x12\x18\n" +
 	"\adespite\x18\x0e \x03(\tR\adespite\x12\x1f\n" +
 	"\vtyped_value\x18\x0f \x01(\bR\n" +
-	"typedValue\x1a:\n" +
+	"typedValue\x12\x12\n" +
+	"\x04skip\x18\x10 \x01(\bR\x04skip\x12\x12\n" +
+	"\x04only\x18\x11 \x01(\bR\x04only\x12\x1c\n" +
+	"\tunstarted\x18\x12 \x01(\bR\tunstarted\x12#\n" +
+	"\x04move\x18\x13 \x01(\v2\x0f.heddle.v1.MoveR\x04move\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"i\n" +
@@ -2633,7 +2833,7 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x05group\x18\x01 \x01(\x05R\x05group\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12\x18\n" +
 	"\arepeats\x18\x03 \x01(\x03R\arepeats\x12,\n" +
-	"\x12only_after_failure\x18\x04 \x01(\bR\x10onlyAfterFailure*\xc1\x01\n" +
+	"\x12only_after_failure\x18\x04 \x01(\bR\x10onlyAfterFailure*\xe4\x01\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fACTION_RETRY\x10\x01\x12\x11\n" +
@@ -2643,7 +2843,10 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x0eACTION_RUN_NOW\x10\x05\x12\x17\n" +
 	"\x13ACTION_DISMISS_MARK\x10\x06\x12\x0f\n" +
 	"\vACTION_POST\x10\a\x12\x15\n" +
-	"\x11ACTION_RETRY_FROM\x10\b2\x9e\x05\n" +
+	"\x11ACTION_RETRY_FROM\x10\b\x12\x10\n" +
+	"\fACTION_RERUN\x10\t\x12\x0f\n" +
+	"\vACTION_MOVE\x10\n" +
+	"2\x9e\x05\n" +
 	"\x10OperationService\x12_\n" +
 	"\x05Count\x12'.heddle.v1.OperationServiceCountRequest\x1a(.heddle.v1.OperationServiceCountResponse\"\x03\x90\x02\x01\x12W\n" +
 	"\x04Plan\x12&.heddle.v1.OperationServicePlanRequest\x1a'.heddle.v1.OperationServicePlanResponse\x12b\n" +
@@ -2666,103 +2869,107 @@ func file_heddle_v1_operation_proto_rawDescGZIP() []byte {
 }
 
 var file_heddle_v1_operation_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_heddle_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_heddle_v1_operation_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_heddle_v1_operation_proto_goTypes = []any{
 	(Action)(0),                            // 0: heddle.v1.Action
-	(*Selection)(nil),                      // 1: heddle.v1.Selection
-	(*Operation)(nil),                      // 2: heddle.v1.Operation
-	(*RefusedRun)(nil),                     // 3: heddle.v1.RefusedRun
-	(*OperationServiceCountRequest)(nil),   // 4: heddle.v1.OperationServiceCountRequest
-	(*OperationServiceCountResponse)(nil),  // 5: heddle.v1.OperationServiceCountResponse
-	(*StartedRuns)(nil),                    // 6: heddle.v1.StartedRuns
-	(*StartedRun)(nil),                     // 7: heddle.v1.StartedRun
-	(*OperationServiceStartRequest)(nil),   // 8: heddle.v1.OperationServiceStartRequest
-	(*OperationServiceStartResponse)(nil),  // 9: heddle.v1.OperationServiceStartResponse
-	(*OperationServiceGetRequest)(nil),     // 10: heddle.v1.OperationServiceGetRequest
-	(*OperationServiceGetResponse)(nil),    // 11: heddle.v1.OperationServiceGetResponse
-	(*OperationServiceListRequest)(nil),    // 12: heddle.v1.OperationServiceListRequest
-	(*OperationServiceListResponse)(nil),   // 13: heddle.v1.OperationServiceListResponse
-	(*OperationServiceStopRequest)(nil),    // 14: heddle.v1.OperationServiceStopRequest
-	(*OperationServiceStopResponse)(nil),   // 15: heddle.v1.OperationServiceStopResponse
-	(*OperationServicePlanRequest)(nil),    // 16: heddle.v1.OperationServicePlanRequest
-	(*PlannedCommand)(nil),                 // 17: heddle.v1.PlannedCommand
-	(*OperationServicePlanResponse)(nil),   // 18: heddle.v1.OperationServicePlanResponse
-	(*Plan)(nil),                           // 19: heddle.v1.Plan
-	(*OperationServiceAdviseRequest)(nil),  // 20: heddle.v1.OperationServiceAdviseRequest
-	(*OperationServiceAdviseResponse)(nil), // 21: heddle.v1.OperationServiceAdviseResponse
-	(*AdviceStep)(nil),                     // 22: heddle.v1.AdviceStep
-	(*PlanSummary)(nil),                    // 23: heddle.v1.PlanSummary
-	(*PlannedCard)(nil),                    // 24: heddle.v1.PlannedCard
-	nil,                                    // 25: heddle.v1.OperationServiceStartRequest.HeadersEntry
-	(*JobFilter)(nil),                      // 26: heddle.v1.JobFilter
-	(State)(0),                             // 27: heddle.v1.State
-	(*timestamppb.Timestamp)(nil),          // 28: google.protobuf.Timestamp
-	(*CancelRequest)(nil),                  // 29: heddle.v1.CancelRequest
-	(*RetryRequest)(nil),                   // 30: heddle.v1.RetryRequest
-	(*DismissRequest)(nil),                 // 31: heddle.v1.DismissRequest
-	(*DeleteRequest)(nil),                  // 32: heddle.v1.DeleteRequest
-	(*JobServiceRunNowRequest)(nil),        // 33: heddle.v1.JobServiceRunNowRequest
-	(*JobServiceRetryWithRequest)(nil),     // 34: heddle.v1.JobServiceRetryWithRequest
-	(*DismissMarkRequest)(nil),             // 35: heddle.v1.DismissMarkRequest
-	(*GiveUpRequest)(nil),                  // 36: heddle.v1.GiveUpRequest
-	(*RerunRequest)(nil),                   // 37: heddle.v1.RerunRequest
-	(*RetryResult)(nil),                    // 38: heddle.v1.RetryResult
+	(*Move)(nil),                           // 1: heddle.v1.Move
+	(*Selection)(nil),                      // 2: heddle.v1.Selection
+	(*Operation)(nil),                      // 3: heddle.v1.Operation
+	(*RefusedRun)(nil),                     // 4: heddle.v1.RefusedRun
+	(*OperationServiceCountRequest)(nil),   // 5: heddle.v1.OperationServiceCountRequest
+	(*OperationServiceCountResponse)(nil),  // 6: heddle.v1.OperationServiceCountResponse
+	(*StartedRuns)(nil),                    // 7: heddle.v1.StartedRuns
+	(*StartedRun)(nil),                     // 8: heddle.v1.StartedRun
+	(*OperationServiceStartRequest)(nil),   // 9: heddle.v1.OperationServiceStartRequest
+	(*OperationServiceStartResponse)(nil),  // 10: heddle.v1.OperationServiceStartResponse
+	(*OperationServiceGetRequest)(nil),     // 11: heddle.v1.OperationServiceGetRequest
+	(*OperationServiceGetResponse)(nil),    // 12: heddle.v1.OperationServiceGetResponse
+	(*OperationServiceListRequest)(nil),    // 13: heddle.v1.OperationServiceListRequest
+	(*OperationServiceListResponse)(nil),   // 14: heddle.v1.OperationServiceListResponse
+	(*OperationServiceStopRequest)(nil),    // 15: heddle.v1.OperationServiceStopRequest
+	(*OperationServiceStopResponse)(nil),   // 16: heddle.v1.OperationServiceStopResponse
+	(*OperationServicePlanRequest)(nil),    // 17: heddle.v1.OperationServicePlanRequest
+	(*PlannedCommand)(nil),                 // 18: heddle.v1.PlannedCommand
+	(*OperationServicePlanResponse)(nil),   // 19: heddle.v1.OperationServicePlanResponse
+	(*Plan)(nil),                           // 20: heddle.v1.Plan
+	(*OperationServiceAdviseRequest)(nil),  // 21: heddle.v1.OperationServiceAdviseRequest
+	(*OperationServiceAdviseResponse)(nil), // 22: heddle.v1.OperationServiceAdviseResponse
+	(*AdviceStep)(nil),                     // 23: heddle.v1.AdviceStep
+	(*PlanSummary)(nil),                    // 24: heddle.v1.PlanSummary
+	(*PlannedCard)(nil),                    // 25: heddle.v1.PlannedCard
+	nil,                                    // 26: heddle.v1.OperationServiceStartRequest.HeadersEntry
+	(*JobFilter)(nil),                      // 27: heddle.v1.JobFilter
+	(State)(0),                             // 28: heddle.v1.State
+	(*timestamppb.Timestamp)(nil),          // 29: google.protobuf.Timestamp
+	(*CancelRequest)(nil),                  // 30: heddle.v1.CancelRequest
+	(*RetryRequest)(nil),                   // 31: heddle.v1.RetryRequest
+	(*DismissRequest)(nil),                 // 32: heddle.v1.DismissRequest
+	(*DeleteRequest)(nil),                  // 33: heddle.v1.DeleteRequest
+	(*JobServiceRunNowRequest)(nil),        // 34: heddle.v1.JobServiceRunNowRequest
+	(*JobServiceRetryWithRequest)(nil),     // 35: heddle.v1.JobServiceRetryWithRequest
+	(*DismissMarkRequest)(nil),             // 36: heddle.v1.DismissMarkRequest
+	(*GiveUpRequest)(nil),                  // 37: heddle.v1.GiveUpRequest
+	(*RerunRequest)(nil),                   // 38: heddle.v1.RerunRequest
+	(*RetryResult)(nil),                    // 39: heddle.v1.RetryResult
 }
 var file_heddle_v1_operation_proto_depIdxs = []int32{
-	26, // 0: heddle.v1.Selection.filter:type_name -> heddle.v1.JobFilter
-	27, // 1: heddle.v1.Selection.found_in_states:type_name -> heddle.v1.State
+	27, // 0: heddle.v1.Selection.filter:type_name -> heddle.v1.JobFilter
+	28, // 1: heddle.v1.Selection.found_in_states:type_name -> heddle.v1.State
 	0,  // 2: heddle.v1.Operation.action:type_name -> heddle.v1.Action
-	1,  // 3: heddle.v1.Operation.selection:type_name -> heddle.v1.Selection
-	28, // 4: heddle.v1.Operation.created_at:type_name -> google.protobuf.Timestamp
-	28, // 5: heddle.v1.Operation.finished_at:type_name -> google.protobuf.Timestamp
-	3,  // 6: heddle.v1.Operation.refused:type_name -> heddle.v1.RefusedRun
-	0,  // 7: heddle.v1.OperationServiceCountRequest.action:type_name -> heddle.v1.Action
-	1,  // 8: heddle.v1.OperationServiceCountRequest.selection:type_name -> heddle.v1.Selection
-	6,  // 9: heddle.v1.OperationServiceCountResponse.started_runs:type_name -> heddle.v1.StartedRuns
-	23, // 10: heddle.v1.OperationServiceCountResponse.summary:type_name -> heddle.v1.PlanSummary
-	7,  // 11: heddle.v1.StartedRuns.runs:type_name -> heddle.v1.StartedRun
-	0,  // 12: heddle.v1.OperationServiceStartRequest.action:type_name -> heddle.v1.Action
-	1,  // 13: heddle.v1.OperationServiceStartRequest.selection:type_name -> heddle.v1.Selection
-	25, // 14: heddle.v1.OperationServiceStartRequest.headers:type_name -> heddle.v1.OperationServiceStartRequest.HeadersEntry
-	2,  // 15: heddle.v1.OperationServiceStartResponse.operation:type_name -> heddle.v1.Operation
-	2,  // 16: heddle.v1.OperationServiceGetResponse.operation:type_name -> heddle.v1.Operation
-	2,  // 17: heddle.v1.OperationServiceListResponse.operations:type_name -> heddle.v1.Operation
-	17, // 18: heddle.v1.OperationServicePlanRequest.commands:type_name -> heddle.v1.PlannedCommand
-	29, // 19: heddle.v1.PlannedCommand.cancel:type_name -> heddle.v1.CancelRequest
-	30, // 20: heddle.v1.PlannedCommand.retry:type_name -> heddle.v1.RetryRequest
-	31, // 21: heddle.v1.PlannedCommand.dismiss:type_name -> heddle.v1.DismissRequest
-	32, // 22: heddle.v1.PlannedCommand.delete:type_name -> heddle.v1.DeleteRequest
-	33, // 23: heddle.v1.PlannedCommand.run_now:type_name -> heddle.v1.JobServiceRunNowRequest
-	34, // 24: heddle.v1.PlannedCommand.retry_with:type_name -> heddle.v1.JobServiceRetryWithRequest
-	35, // 25: heddle.v1.PlannedCommand.dismiss_mark:type_name -> heddle.v1.DismissMarkRequest
-	36, // 26: heddle.v1.PlannedCommand.give_up:type_name -> heddle.v1.GiveUpRequest
-	37, // 27: heddle.v1.PlannedCommand.rerun:type_name -> heddle.v1.RerunRequest
-	19, // 28: heddle.v1.OperationServicePlanResponse.plans:type_name -> heddle.v1.Plan
-	6,  // 29: heddle.v1.Plan.started_runs:type_name -> heddle.v1.StartedRuns
-	38, // 30: heddle.v1.Plan.results:type_name -> heddle.v1.RetryResult
-	24, // 31: heddle.v1.Plan.cards:type_name -> heddle.v1.PlannedCard
-	23, // 32: heddle.v1.Plan.summary:type_name -> heddle.v1.PlanSummary
-	22, // 33: heddle.v1.OperationServiceAdviseResponse.steps:type_name -> heddle.v1.AdviceStep
-	22, // 34: heddle.v1.OperationServiceAdviseResponse.batch:type_name -> heddle.v1.AdviceStep
-	4,  // 35: heddle.v1.OperationService.Count:input_type -> heddle.v1.OperationServiceCountRequest
-	16, // 36: heddle.v1.OperationService.Plan:input_type -> heddle.v1.OperationServicePlanRequest
-	20, // 37: heddle.v1.OperationService.Advise:input_type -> heddle.v1.OperationServiceAdviseRequest
-	8,  // 38: heddle.v1.OperationService.Start:input_type -> heddle.v1.OperationServiceStartRequest
-	10, // 39: heddle.v1.OperationService.Get:input_type -> heddle.v1.OperationServiceGetRequest
-	12, // 40: heddle.v1.OperationService.List:input_type -> heddle.v1.OperationServiceListRequest
-	14, // 41: heddle.v1.OperationService.Stop:input_type -> heddle.v1.OperationServiceStopRequest
-	5,  // 42: heddle.v1.OperationService.Count:output_type -> heddle.v1.OperationServiceCountResponse
-	18, // 43: heddle.v1.OperationService.Plan:output_type -> heddle.v1.OperationServicePlanResponse
-	21, // 44: heddle.v1.OperationService.Advise:output_type -> heddle.v1.OperationServiceAdviseResponse
-	9,  // 45: heddle.v1.OperationService.Start:output_type -> heddle.v1.OperationServiceStartResponse
-	11, // 46: heddle.v1.OperationService.Get:output_type -> heddle.v1.OperationServiceGetResponse
-	13, // 47: heddle.v1.OperationService.List:output_type -> heddle.v1.OperationServiceListResponse
-	15, // 48: heddle.v1.OperationService.Stop:output_type -> heddle.v1.OperationServiceStopResponse
-	42, // [42:49] is the sub-list for method output_type
-	35, // [35:42] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	2,  // 3: heddle.v1.Operation.selection:type_name -> heddle.v1.Selection
+	29, // 4: heddle.v1.Operation.created_at:type_name -> google.protobuf.Timestamp
+	29, // 5: heddle.v1.Operation.finished_at:type_name -> google.protobuf.Timestamp
+	4,  // 6: heddle.v1.Operation.refused:type_name -> heddle.v1.RefusedRun
+	1,  // 7: heddle.v1.Operation.move:type_name -> heddle.v1.Move
+	0,  // 8: heddle.v1.OperationServiceCountRequest.action:type_name -> heddle.v1.Action
+	2,  // 9: heddle.v1.OperationServiceCountRequest.selection:type_name -> heddle.v1.Selection
+	1,  // 10: heddle.v1.OperationServiceCountRequest.move:type_name -> heddle.v1.Move
+	7,  // 11: heddle.v1.OperationServiceCountResponse.started_runs:type_name -> heddle.v1.StartedRuns
+	24, // 12: heddle.v1.OperationServiceCountResponse.summary:type_name -> heddle.v1.PlanSummary
+	8,  // 13: heddle.v1.StartedRuns.runs:type_name -> heddle.v1.StartedRun
+	0,  // 14: heddle.v1.OperationServiceStartRequest.action:type_name -> heddle.v1.Action
+	2,  // 15: heddle.v1.OperationServiceStartRequest.selection:type_name -> heddle.v1.Selection
+	26, // 16: heddle.v1.OperationServiceStartRequest.headers:type_name -> heddle.v1.OperationServiceStartRequest.HeadersEntry
+	1,  // 17: heddle.v1.OperationServiceStartRequest.move:type_name -> heddle.v1.Move
+	3,  // 18: heddle.v1.OperationServiceStartResponse.operation:type_name -> heddle.v1.Operation
+	3,  // 19: heddle.v1.OperationServiceGetResponse.operation:type_name -> heddle.v1.Operation
+	3,  // 20: heddle.v1.OperationServiceListResponse.operations:type_name -> heddle.v1.Operation
+	18, // 21: heddle.v1.OperationServicePlanRequest.commands:type_name -> heddle.v1.PlannedCommand
+	30, // 22: heddle.v1.PlannedCommand.cancel:type_name -> heddle.v1.CancelRequest
+	31, // 23: heddle.v1.PlannedCommand.retry:type_name -> heddle.v1.RetryRequest
+	32, // 24: heddle.v1.PlannedCommand.dismiss:type_name -> heddle.v1.DismissRequest
+	33, // 25: heddle.v1.PlannedCommand.delete:type_name -> heddle.v1.DeleteRequest
+	34, // 26: heddle.v1.PlannedCommand.run_now:type_name -> heddle.v1.JobServiceRunNowRequest
+	35, // 27: heddle.v1.PlannedCommand.retry_with:type_name -> heddle.v1.JobServiceRetryWithRequest
+	36, // 28: heddle.v1.PlannedCommand.dismiss_mark:type_name -> heddle.v1.DismissMarkRequest
+	37, // 29: heddle.v1.PlannedCommand.give_up:type_name -> heddle.v1.GiveUpRequest
+	38, // 30: heddle.v1.PlannedCommand.rerun:type_name -> heddle.v1.RerunRequest
+	20, // 31: heddle.v1.OperationServicePlanResponse.plans:type_name -> heddle.v1.Plan
+	7,  // 32: heddle.v1.Plan.started_runs:type_name -> heddle.v1.StartedRuns
+	39, // 33: heddle.v1.Plan.results:type_name -> heddle.v1.RetryResult
+	25, // 34: heddle.v1.Plan.cards:type_name -> heddle.v1.PlannedCard
+	24, // 35: heddle.v1.Plan.summary:type_name -> heddle.v1.PlanSummary
+	23, // 36: heddle.v1.OperationServiceAdviseResponse.steps:type_name -> heddle.v1.AdviceStep
+	23, // 37: heddle.v1.OperationServiceAdviseResponse.batch:type_name -> heddle.v1.AdviceStep
+	5,  // 38: heddle.v1.OperationService.Count:input_type -> heddle.v1.OperationServiceCountRequest
+	17, // 39: heddle.v1.OperationService.Plan:input_type -> heddle.v1.OperationServicePlanRequest
+	21, // 40: heddle.v1.OperationService.Advise:input_type -> heddle.v1.OperationServiceAdviseRequest
+	9,  // 41: heddle.v1.OperationService.Start:input_type -> heddle.v1.OperationServiceStartRequest
+	11, // 42: heddle.v1.OperationService.Get:input_type -> heddle.v1.OperationServiceGetRequest
+	13, // 43: heddle.v1.OperationService.List:input_type -> heddle.v1.OperationServiceListRequest
+	15, // 44: heddle.v1.OperationService.Stop:input_type -> heddle.v1.OperationServiceStopRequest
+	6,  // 45: heddle.v1.OperationService.Count:output_type -> heddle.v1.OperationServiceCountResponse
+	19, // 46: heddle.v1.OperationService.Plan:output_type -> heddle.v1.OperationServicePlanResponse
+	22, // 47: heddle.v1.OperationService.Advise:output_type -> heddle.v1.OperationServiceAdviseResponse
+	10, // 48: heddle.v1.OperationService.Start:output_type -> heddle.v1.OperationServiceStartResponse
+	12, // 49: heddle.v1.OperationService.Get:output_type -> heddle.v1.OperationServiceGetResponse
+	14, // 50: heddle.v1.OperationService.List:output_type -> heddle.v1.OperationServiceListResponse
+	16, // 51: heddle.v1.OperationService.Stop:output_type -> heddle.v1.OperationServiceStopResponse
+	45, // [45:52] is the sub-list for method output_type
+	38, // [38:45] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_operation_proto_init() }
@@ -2773,7 +2980,7 @@ func file_heddle_v1_operation_proto_init() {
 	file_heddle_v1_common_proto_init()
 	file_heddle_v1_queue_proto_init()
 	file_heddle_v1_workflow_proto_init()
-	file_heddle_v1_operation_proto_msgTypes[16].OneofWrappers = []any{
+	file_heddle_v1_operation_proto_msgTypes[17].OneofWrappers = []any{
 		(*PlannedCommand_Cancel)(nil),
 		(*PlannedCommand_Retry)(nil),
 		(*PlannedCommand_Dismiss)(nil),
@@ -2790,7 +2997,7 @@ func file_heddle_v1_operation_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_heddle_v1_operation_proto_rawDesc), len(file_heddle_v1_operation_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   25,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

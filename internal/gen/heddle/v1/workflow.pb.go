@@ -4254,7 +4254,13 @@ type RerunRequest struct {
 	ArgsJson string `protobuf:"bytes,6,opt,name=args_json,json=argsJson,proto3" json:"args_json,omitempty"`
 	// The numbers of additional nodes to rerun, at most 10,000. All nodes are reset in one transaction, so shared
 	// downstream nodes run only once.
-	OtherNodes    []int32 `protobuf:"varint,7,rep,packed,name=other_nodes,json=otherNodes,proto3" json:"other_nodes,omitempty"`
+	OtherNodes []int32 `protobuf:"varint,7,rep,packed,name=other_nodes,json=otherNodes,proto3" json:"other_nodes,omitempty"`
+	// If true, the rerun stays inside each job's own batch, or inside each batch that it names. Later work that has
+	// succeeded becomes out of date instead of running again, and unfinished later work behaves as after a retry.
+	Only bool `protobuf:"varint,8,opt,name=only,proto3" json:"only,omitempty"`
+	// If true, a job is omitted if a dependent job in its own batch, or a job that it added, has had an attempt. A batch is
+	// omitted if any of its jobs has.
+	Unstarted     bool `protobuf:"varint,9,opt,name=unstarted,proto3" json:"unstarted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4336,6 +4342,20 @@ func (x *RerunRequest) GetOtherNodes() []int32 {
 		return x.OtherNodes
 	}
 	return nil
+}
+
+func (x *RerunRequest) GetOnly() bool {
+	if x != nil {
+		return x.Only
+	}
+	return false
+}
+
+func (x *RerunRequest) GetUnstarted() bool {
+	if x != nil {
+		return x.Unstarted
+	}
+	return false
 }
 
 type RerunResponse struct {
@@ -4551,8 +4571,11 @@ type DismissRequest struct {
 	// The name of a step in the flow at `path` or `node`. Use it to select a step in a flow that has no path.
 	Step string `protobuf:"bytes,7,opt,name=step,proto3" json:"step,omitempty"`
 	// As in RetryRequest.
-	Despite       []string  `protobuf:"bytes,8,rep,name=despite,proto3" json:"despite,omitempty"`
-	Lease         *LeaseRef `protobuf:"bytes,9,opt,name=lease,proto3" json:"lease,omitempty"`
+	Despite []string  `protobuf:"bytes,8,rep,name=despite,proto3" json:"despite,omitempty"`
+	Lease   *LeaseRef `protobuf:"bytes,9,opt,name=lease,proto3" json:"lease,omitempty"`
+	// If true, the job counts as if its handler had skipped it, so the jobs that need its success never start. The path may
+	// then also name a batch with up to 500 failed jobs, which are skipped together. Cannot be combined with a result or `step`.
+	Skip          bool `protobuf:"varint,10,opt,name=skip,proto3" json:"skip,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4648,6 +4671,13 @@ func (x *DismissRequest) GetLease() *LeaseRef {
 		return x.Lease
 	}
 	return nil
+}
+
+func (x *DismissRequest) GetSkip() bool {
+	if x != nil {
+		return x.Skip
+	}
+	return false
 }
 
 type DismissResponse struct {
@@ -6520,7 +6550,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\rskip_resolved\x18\f \x01(\bR\fskipResolved\x12'\n" +
 	"\x0finclude_omitted\x18\r \x01(\bR\x0eincludeOmitted\x12\x18\n" +
 	"\adespite\x18\x0e \x03(\tR\adespite\x12)\n" +
-	"\x05lease\x18\x0f \x01(\v2\x13.heddle.v1.LeaseRefR\x05lease\"\xbd\x01\n" +
+	"\x05lease\x18\x0f \x01(\v2\x13.heddle.v1.LeaseRefR\x05lease\"\xef\x01\n" +
 	"\fRerunRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +
@@ -6530,7 +6560,9 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x04args\x18\x05 \x01(\fR\x04args\x12\x1b\n" +
 	"\targs_json\x18\x06 \x01(\tR\bargsJson\x12\x1f\n" +
 	"\vother_nodes\x18\a \x03(\x05R\n" +
-	"otherNodes\"h\n" +
+	"otherNodes\x12\x12\n" +
+	"\x04only\x18\b \x01(\bR\x04only\x12\x1c\n" +
+	"\tunstarted\x18\t \x01(\bR\tunstarted\"h\n" +
 	"\rRerunResponse\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x05R\x04jobs\x12\x14\n" +
 	"\x05notes\x18\x02 \x03(\tR\x05notes\x12-\n" +
@@ -6543,7 +6575,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x05R\x04jobs\x12\x18\n" +
 	"\arefused\x18\x03 \x01(\tR\arefused\x12\x18\n" +
-	"\aomitted\x18\x04 \x01(\bR\aomitted\"\xff\x01\n" +
+	"\aomitted\x18\x04 \x01(\bR\aomitted\"\x93\x02\n" +
 	"\x0eDismissRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +
@@ -6555,7 +6587,9 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"resultJson\x12\x12\n" +
 	"\x04step\x18\a \x01(\tR\x04step\x12\x18\n" +
 	"\adespite\x18\b \x03(\tR\adespite\x12)\n" +
-	"\x05lease\x18\t \x01(\v2\x13.heddle.v1.LeaseRefR\x05lease\"'\n" +
+	"\x05lease\x18\t \x01(\v2\x13.heddle.v1.LeaseRefR\x05lease\x12\x12\n" +
+	"\x04skip\x18\n" +
+	" \x01(\bR\x04skip\"'\n" +
 	"\x0fDismissResponse\x12\x14\n" +
 	"\x05notes\x18\x01 \x03(\tR\x05notes\"q\n" +
 	"\x12DismissMarkRequest\x12\x1f\n" +

@@ -674,7 +674,7 @@ export interface Event {
    * 
    * - Lifecycle events: "submitted", "attempt", "ended", "batch ended", "workflow ended".
    * - Operator actions: "retry", "cancel", "force cancel", "dismiss", "give up", "pause", "resume", "run now",
-   * "append", "seal".
+   * "move", "append", "seal".
    * - Wait events: "signal", "reject", "signal not taken" (another signal arrived first), "signal dropped" (a retry
    * discarded a buffered signal).
    * - Flow events: "marked" (the engine set a compensation status), "dismiss mark", "waive undo", "replace answer".
@@ -2367,6 +2367,16 @@ export interface RerunRequest {
    * downstream nodes run only once.
    */
   otherNodes?: number[];
+  /**
+   * If true, the rerun stays inside each job's own batch, or inside each batch that it names. Later work that has
+   * succeeded becomes out of date instead of running again, and unfinished later work behaves as after a retry.
+   */
+  only?: boolean;
+  /**
+   * If true, a job is omitted if a dependent job in its own batch, or a job that it added, has had an attempt. A batch is
+   * omitted if any of its jobs has.
+   */
+  unstarted?: boolean;
 }
 
 export interface RerunResponse {
@@ -2420,6 +2430,11 @@ export interface DismissRequest {
   /** As in RetryRequest. */
   despite?: string[];
   lease?: LeaseRef;
+  /**
+   * If true, the job counts as if its handler had skipped it, so the jobs that need its success never start. The path may
+   * then also name a batch with up to 500 failed jobs, which are skipped together. Cannot be combined with a result or `step`.
+   */
+  skip?: boolean;
 }
 
 export interface DismissResponse {
@@ -4815,7 +4830,16 @@ export interface LimitServiceResourcesResponse {
   resources?: Resource[];
 }
 
-export type Action = "ACTION_UNSPECIFIED" | "ACTION_RETRY" | "ACTION_CANCEL" | "ACTION_DISMISS" | "ACTION_DELETE" | "ACTION_RUN_NOW" | "ACTION_DISMISS_MARK" | "ACTION_POST" | "ACTION_RETRY_FROM";
+export type Action = "ACTION_UNSPECIFIED" | "ACTION_RETRY" | "ACTION_CANCEL" | "ACTION_DISMISS" | "ACTION_DELETE" | "ACTION_RUN_NOW" | "ACTION_DISMISS_MARK" | "ACTION_POST" | "ACTION_RETRY_FROM" | "ACTION_RERUN" | "ACTION_MOVE";
+
+/** Move is the destination of ACTION_MOVE. Set `queue`, `priority` or both; the jobs keep their value of the other. */
+export interface Move {
+  queue?: string;
+  /** As in JobSpec, or 0 to keep the priority. */
+  priority?: number;
+  /** If false, Start is rejected unless connected workers take the jobs' kinds from `queue`. */
+  withoutWorker?: boolean;
+}
 
 /** Selection specifies the jobs for an operation: a list of IDs, a filter, or all jobs. */
 export interface Selection {
@@ -4905,6 +4929,11 @@ export interface Operation {
    */
   refused?: RefusedRun[];
   refusedRuns?: Int64;
+  /** As in OperationServiceStartRequest. */
+  skip?: boolean;
+  only?: boolean;
+  unstarted?: boolean;
+  move?: Move;
 }
 
 /** RefusedRun is a run that a bulk repair has left unchanged, for example because its refund has run. */
@@ -4932,6 +4961,10 @@ export interface OperationServiceCountRequest {
   skipInDoubt?: boolean;
   includeOmitted?: boolean;
   despite?: string[];
+  skip?: boolean;
+  only?: boolean;
+  unstarted?: boolean;
+  move?: Move;
 }
 
 export interface OperationServiceCountResponse {
@@ -4975,6 +5008,11 @@ export interface OperationServiceCountResponse {
   refusedRuns?: Int64;
   /** The further values for `despite` with which it would also accept the runs whose failure branches have run. */
   despite?: string[];
+  /**
+   * For ACTION_MOVE, a warning that no connected worker would run the jobs, or empty. It is also included in `notes`.
+   * Set Move.without_worker if the user accepts it.
+   */
+  noWorker?: string;
 }
 
 /**
@@ -5049,6 +5087,13 @@ export interface OperationServiceStartRequest {
   despite?: string[];
   /** For ACTION_POST: see PostRequest.typed_value. */
   typedValue?: boolean;
+  /** For ACTION_DISMISS, as in DismissRequest. */
+  skip?: boolean;
+  /** For ACTION_RERUN, as in RerunRequest. The omitted jobs count in Operation.passed_over. */
+  only?: boolean;
+  unstarted?: boolean;
+  /** For ACTION_MOVE. */
+  move?: Move;
 }
 
 export interface OperationServiceStartResponse {

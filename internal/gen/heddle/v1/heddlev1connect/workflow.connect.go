@@ -179,10 +179,10 @@ type WorkflowServiceClient interface {
 	// request names it or its obsolete batch. A job that is still stopping is retried when its handler returns.
 	Retry(context.Context, *connect.Request[v1.RetryRequest]) (*connect.Response[v1.RetryResponse], error)
 	// Rerun repeats a job or batch that has already run, along with everything inside it and downstream of it. The jobs
-	// get new idempotency keys.
+	// get new idempotency keys. It is rejected if it reaches an unfinished job that has had an attempt.
 	Rerun(context.Context, *connect.Request[v1.RerunRequest]) (*connect.Response[v1.RerunResponse], error)
-	// Dismiss marks a failed or cancelled job as succeeded. It can also replace a call result that a flow cannot decode.
-	// If a flow is stuck because undo functions are missing, Dismiss lets it continue with the remaining ones.
+	// Dismiss marks a failed or cancelled job as succeeded or skipped. It can also replace a call result that a flow cannot
+	// decode. If a flow is stuck because undo functions are missing, Dismiss lets it continue with the remaining ones.
 	Dismiss(context.Context, *connect.Request[v1.DismissRequest]) (*connect.Response[v1.DismissResponse], error)
 	// DismissMark records that a flow's incomplete compensation has been handled, which removes the flow from the problem
 	// list. The flow keeps its outcome and its compensation status (mark).
@@ -789,10 +789,10 @@ type WorkflowServiceHandler interface {
 	// request names it or its obsolete batch. A job that is still stopping is retried when its handler returns.
 	Retry(context.Context, *connect.Request[v1.RetryRequest]) (*connect.Response[v1.RetryResponse], error)
 	// Rerun repeats a job or batch that has already run, along with everything inside it and downstream of it. The jobs
-	// get new idempotency keys.
+	// get new idempotency keys. It is rejected if it reaches an unfinished job that has had an attempt.
 	Rerun(context.Context, *connect.Request[v1.RerunRequest]) (*connect.Response[v1.RerunResponse], error)
-	// Dismiss marks a failed or cancelled job as succeeded. It can also replace a call result that a flow cannot decode.
-	// If a flow is stuck because undo functions are missing, Dismiss lets it continue with the remaining ones.
+	// Dismiss marks a failed or cancelled job as succeeded or skipped. It can also replace a call result that a flow cannot
+	// decode. If a flow is stuck because undo functions are missing, Dismiss lets it continue with the remaining ones.
 	Dismiss(context.Context, *connect.Request[v1.DismissRequest]) (*connect.Response[v1.DismissResponse], error)
 	// DismissMark records that a flow's incomplete compensation has been handled, which removes the flow from the problem
 	// list. The flow keeps its outcome and its compensation status (mark).

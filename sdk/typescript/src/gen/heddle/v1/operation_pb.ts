@@ -18,7 +18,40 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file heddle/v1/operation.proto.
  */
 export const file_heddle_v1_operation: GenFile = /*@__PURE__*/
-  fileDesc("ChloZWRkbGUvdjEvb3BlcmF0aW9uLnByb3RvEgloZWRkbGUudjEipQEKCVNlbGVjdGlvbhILCgNpZHMYASADKAkSJAoGZmlsdGVyGAIgASgLMhQuaGVkZGxlLnYxLkpvYkZpbHRlchILCgNhbGwYAyABKAgSEwoLd2hvbGVfZmxvd3MYBCABKAgSGAoQdGFnZ2VkX3dvcmtmbG93cxgFIAEoCBIpCg9mb3VuZF9pbl9zdGF0ZXMYBiADKA4yEC5oZWRkbGUudjEuU3RhdGUihQUKCU9wZXJhdGlvbhIKCgJpZBgBIAEoCRIhCgZhY3Rpb24YAiABKA4yES5oZWRkbGUudjEuQWN0aW9uEicKCXNlbGVjdGlvbhgDIAEoCzIULmhlZGRsZS52MS5TZWxlY3Rpb24SDAoEbm90ZRgEIAEoCRIOCgZhdXRob3IYBSABKAkSLgoKY3JlYXRlZF9hdBgGIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASLwoLZmluaXNoZWRfYXQYByABKAsyGi5nb29nbGUucHJvdG9idWYuVGltZXN0YW1wEg0KBXRvdGFsGAggASgDEgwKBG1vcmUYCSABKAgSDAoEZG9uZRgKIAEoAxIPCgdjaGFuZ2VkGAsgASgDEhMKC3Bhc3NlZF9vdmVyGAwgASgDEg4KBmZhaWxlZBgNIAEoAxINCgVlcnJvchgOIAEoCRIWCg5zdG9wX3JlcXVlc3RlZBgPIAEoCBISCgpzdG9wcGVkX2J5GBAgASgJEg0KBXRyaWVkGBEgAygJEg4KBnRyeWluZxgSIAEoCBINCgVmb3JjZRgTIAEoCBIOCgZzaWduYWwYFCABKAkSEQoJZnJvbV9jYWxsGBUgASgJEg8KB2luX3R1cm4YFiABKAgSEwoLcmVjb21tZW5kZWQYFyABKAgSFQoNc2tpcF9pbl9kb3VidBgYIAEoCBIPCgdza2lwcGVkGBkgAygJEhcKD2luY2x1ZGVfb21pdHRlZBgaIAEoCBIPCgdkZXNwaXRlGBsgAygJEiYKB3JlZnVzZWQYHCADKAsyFS5oZWRkbGUudjEuUmVmdXNlZFJ1bhIUCgxyZWZ1c2VkX3J1bnMYHSABKAMiKAoKUmVmdXNlZFJ1bhIKCgJpZBgBIAEoCRIOCgZyZWFzb24YAiABKAkingIKHE9wZXJhdGlvblNlcnZpY2VDb3VudFJlcXVlc3QSIQoGYWN0aW9uGAEgASgOMhEuaGVkZGxlLnYxLkFjdGlvbhInCglzZWxlY3Rpb24YAiABKAsyFC5oZWRkbGUudjEuU2VsZWN0aW9uEg0KBWZvcmNlGAMgASgIEhYKDmNhbmNlbGxlZF9ub2RlGAQgASgFEhIKCmRvd25zdHJlYW0YBSABKAgSEQoJZnJvbV9jYWxsGAYgASgJEg4KBnNpZ25hbBgHIAEoCRITCgtyZWNvbW1lbmRlZBgIIAEoCBIVCg1za2lwX2luX2RvdWJ0GAkgASgIEhcKD2luY2x1ZGVfb21pdHRlZBgKIAEoCBIPCgdkZXNwaXRlGAsgAygJIo0DCh1PcGVyYXRpb25TZXJ2aWNlQ291bnRSZXNwb25zZRIMCgRqb2JzGAEgASgDEgwKBG1vcmUYAiABKAgSEQoJd29ya2Zsb3dzGAMgASgDEg4KBnNwYXJlZBgEIAEoAxISCgpvcGVuX21hcmtzGAUgASgDEg0KBW5vdGVzGAYgAygJEg8KB3JlcGVhdHMYByABKAMSEwoLcGFzc2VkX292ZXIYCCABKAMSGAoQdGFnZ2VkX3dvcmtmbG93cxgUIAEoAxIsCgxzdGFydGVkX3J1bnMYFSABKAsyFi5oZWRkbGUudjEuU3RhcnRlZFJ1bnMSEAoIaW5fZG91YnQYFiABKAMSFQoNcmV0cnlfd2FybmluZxgXIAEoCRIPCgdvbWl0dGVkGBggASgDEhIKCmluY29tcGxldGUYGSABKAgSJwoHc3VtbWFyeRgaIAEoCzIWLmhlZGRsZS52MS5QbGFuU3VtbWFyeRIUCgxyZWZ1c2VkX3J1bnMYGyABKAMSDwoHZGVzcGl0ZRgcIAMoCSJACgtTdGFydGVkUnVucxIjCgRydW5zGAEgAygLMhUuaGVkZGxlLnYxLlN0YXJ0ZWRSdW4SDAoEbW9yZRgCIAEoCCJECgpTdGFydGVkUnVuEgoKAmlkGAEgASgJEgwKBGtpbmQYAiABKAkSDgoGdW5pcXVlGAMgASgJEgwKBG9wZW4YBCABKAgi0wMKHE9wZXJhdGlvblNlcnZpY2VTdGFydFJlcXVlc3QSCgoCaWQYASABKAkSIQoGYWN0aW9uGAIgASgOMhEuaGVkZGxlLnYxLkFjdGlvbhInCglzZWxlY3Rpb24YAyABKAsyFC5oZWRkbGUudjEuU2VsZWN0aW9uEgwKBG5vdGUYBCABKAkSEgoKZG93bnN0cmVhbRgFIAEoCBINCgVmb3JjZRgGIAEoCBIRCgl0cnlfZmlyc3QYByABKAUSDgoGc2lnbmFsGAggASgJEhIKCnZhbHVlX2pzb24YCSABKAkSRQoHaGVhZGVycxg8IAMoCzI0LmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlU3RhcnRSZXF1ZXN0LkhlYWRlcnNFbnRyeRIRCglmcm9tX2NhbGwYCiABKAkSEwoLcmVjb21tZW5kZWQYCyABKAgSFQoNc2tpcF9pbl9kb3VidBgMIAEoCBIXCg9pbmNsdWRlX29taXR0ZWQYDSABKAgSDwoHZGVzcGl0ZRgOIAMoCRITCgt0eXBlZF92YWx1ZRgPIAEoCBouCgxIZWFkZXJzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJXCh1PcGVyYXRpb25TZXJ2aWNlU3RhcnRSZXNwb25zZRInCglvcGVyYXRpb24YASABKAsyFC5oZWRkbGUudjEuT3BlcmF0aW9uEg0KBW5vdGVzGAIgAygJIigKGk9wZXJhdGlvblNlcnZpY2VHZXRSZXF1ZXN0EgoKAmlkGAEgASgJIkYKG09wZXJhdGlvblNlcnZpY2VHZXRSZXNwb25zZRInCglvcGVyYXRpb24YASABKAsyFC5oZWRkbGUudjEuT3BlcmF0aW9uIlUKG09wZXJhdGlvblNlcnZpY2VMaXN0UmVxdWVzdBIPCgdydW5uaW5nGAEgASgIEhEKCXBhZ2Vfc2l6ZRgCIAEoBRISCgpwYWdlX3Rva2VuGAMgASgJImEKHE9wZXJhdGlvblNlcnZpY2VMaXN0UmVzcG9uc2USKAoKb3BlcmF0aW9ucxgBIAMoCzIULmhlZGRsZS52MS5PcGVyYXRpb24SFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIikKG09wZXJhdGlvblNlcnZpY2VTdG9wUmVxdWVzdBIKCgJpZBgBIAEoCSIeChxPcGVyYXRpb25TZXJ2aWNlU3RvcFJlc3BvbnNlInQKG09wZXJhdGlvblNlcnZpY2VQbGFuUmVxdWVzdBIrCghjb21tYW5kcxgBIAMoCzIZLmhlZGRsZS52MS5QbGFubmVkQ29tbWFuZBIRCgltYXhfY2FyZHMYAiABKAUSFQoNbWVyZ2VfYmF0Y2hlcxgDIAEoCCLNAwoOUGxhbm5lZENvbW1hbmQSKgoGY2FuY2VsGAEgASgLMhguaGVkZGxlLnYxLkNhbmNlbFJlcXVlc3RIABIoCgVyZXRyeRgCIAEoCzIXLmhlZGRsZS52MS5SZXRyeVJlcXVlc3RIABIsCgdkaXNtaXNzGAMgASgLMhkuaGVkZGxlLnYxLkRpc21pc3NSZXF1ZXN0SAASKgoGZGVsZXRlGAQgASgLMhguaGVkZGxlLnYxLkRlbGV0ZVJlcXVlc3RIABI1CgdydW5fbm93GAUgASgLMiIuaGVkZGxlLnYxLkpvYlNlcnZpY2VSdW5Ob3dSZXF1ZXN0SAASOwoKcmV0cnlfd2l0aBgGIAEoCzIlLmhlZGRsZS52MS5Kb2JTZXJ2aWNlUmV0cnlXaXRoUmVxdWVzdEgAEjUKDGRpc21pc3NfbWFyaxgHIAEoCzIdLmhlZGRsZS52MS5EaXNtaXNzTWFya1JlcXVlc3RIABIrCgdnaXZlX3VwGAggASgLMhguaGVkZGxlLnYxLkdpdmVVcFJlcXVlc3RIABIoCgVyZXJ1bhgJIAEoCzIXLmhlZGRsZS52MS5SZXJ1blJlcXVlc3RIAEIJCgdjb21tYW5kIj4KHE9wZXJhdGlvblNlcnZpY2VQbGFuUmVzcG9uc2USHgoFcGxhbnMYASADKAsyDy5oZWRkbGUudjEuUGxhbiKlAwoEUGxhbhIPCgdyZWZ1c2VkGAEgASgJEgwKBGpvYnMYAiABKAMSDAoEbW9yZRgDIAEoCBINCgVub3RlcxgEIAMoCRIPCgdyZXBlYXRzGAUgASgDEiwKDHN0YXJ0ZWRfcnVucxgUIAEoCzIWLmhlZGRsZS52MS5TdGFydGVkUnVucxIaChJjYW5jZWxzX3Rha2VuX2JhY2sYBiABKAMSEAoIcmVzb2x2ZWQYByABKAMSFQoNcmV0cnlfd2FybmluZxgIIAEoCRIQCghpbl9kb3VidBgJIAEoAxIPCgdvbWl0dGVkGAogASgDEicKB3Jlc3VsdHMYCyADKAsyFi5oZWRkbGUudjEuUmV0cnlSZXN1bHQSJQoFY2FyZHMYDCADKAsyFi5oZWRkbGUudjEuUGxhbm5lZENhcmQSFAoMcmVwZWF0c19ub3RlGA0gASgJEicKB3N1bW1hcnkYDiABKAsyFi5oZWRkbGUudjEuUGxhblN1bW1hcnkSDwoHZGVzcGl0ZRgPIAMoCRIaChJyZWNpcGllbnRfd2FybmluZ3MYECADKAkiQgodT3BlcmF0aW9uU2VydmljZUFkdmlzZVJlcXVlc3QSEwoLd29ya2Zsb3dfaWQYASABKAkSDAoEbm9kZRgCIAEoBSJsCh5PcGVyYXRpb25TZXJ2aWNlQWR2aXNlUmVzcG9uc2USJAoFc3RlcHMYASADKAsyFS5oZWRkbGUudjEuQWR2aWNlU3RlcBIkCgViYXRjaBgCIAEoCzIVLmhlZGRsZS52MS5BZHZpY2VTdGVwIuABCgpBZHZpY2VTdGVwEg8KB2NvbW1hbmQYASABKAkSDQoFbGFiZWwYAiABKAkSEwoLd29ya2Zsb3dfaWQYAyABKAkSDAoEbm9kZRgEIAEoBRIQCghydW5fbmFtZRgFIAEoCRIMCgRwYXRoGAYgASgJEhMKC3JlY29tbWVuZGVkGAcgASgIEg8KB2Rlc3BpdGUYCCADKAkSDwoHZHJ5X3J1bhgJIAEoCBIOCgZyZWFzb24YCiABKAkSDwoHd2FybmluZxgLIAEoCRIXCg9pbmNsdWRlX29taXR0ZWQYDCABKAgiaAoLUGxhblN1bW1hcnkSDAoEcnVucxgBIAEoCRINCgVvbWl0cxgCIAEoCRINCgVyaXNrcxgDIAMoCRIMCgRqb2JzGAQgASgDEhAKCGF0X2xlYXN0GAUgASgIEg0KBXVwX3RvGAYgASgIIlcKC1BsYW5uZWRDYXJkEg0KBWdyb3VwGAEgASgFEgwKBGpvYnMYAiABKAMSDwoHcmVwZWF0cxgDIAEoAxIaChJvbmx5X2FmdGVyX2ZhaWx1cmUYBCABKAgqwQEKBkFjdGlvbhIWChJBQ1RJT05fVU5TUEVDSUZJRUQQABIQCgxBQ1RJT05fUkVUUlkQARIRCg1BQ1RJT05fQ0FOQ0VMEAISEgoOQUNUSU9OX0RJU01JU1MQAxIRCg1BQ1RJT05fREVMRVRFEAQSEgoOQUNUSU9OX1JVTl9OT1cQBRIXChNBQ1RJT05fRElTTUlTU19NQVJLEAYSDwoLQUNUSU9OX1BPU1QQBxIVChFBQ1RJT05fUkVUUllfRlJPTRAIMp4FChBPcGVyYXRpb25TZXJ2aWNlEl8KBUNvdW50EicuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VDb3VudFJlcXVlc3QaKC5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZUNvdW50UmVzcG9uc2UiA5ACARJXCgRQbGFuEiYuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VQbGFuUmVxdWVzdBonLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlUGxhblJlc3BvbnNlEmIKBkFkdmlzZRIoLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlQWR2aXNlUmVxdWVzdBopLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlQWR2aXNlUmVzcG9uc2UiA5ACARJaCgVTdGFydBInLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlU3RhcnRSZXF1ZXN0GiguaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VTdGFydFJlc3BvbnNlElkKA0dldBIlLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlR2V0UmVxdWVzdBomLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlR2V0UmVzcG9uc2UiA5ACARJcCgRMaXN0EiYuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VMaXN0UmVxdWVzdBonLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlTGlzdFJlc3BvbnNlIgOQAgESVwoEU3RvcBImLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlU3RvcFJlcXVlc3QaJy5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZVN0b3BSZXNwb25zZUI9WjtnaXRodWIuY29tL2hlZGRsZS1pby9oZWRkbGUvaW50ZXJuYWwvZ2VuL2hlZGRsZS92MTtoZWRkbGV2MWIGcHJvdG8z", [file_google_protobuf_timestamp, file_heddle_v1_common, file_heddle_v1_queue, file_heddle_v1_workflow]);
+  fileDesc("ChloZWRkbGUvdjEvb3BlcmF0aW9uLnByb3RvEgloZWRkbGUudjEiPwoETW92ZRINCgVxdWV1ZRgBIAEoCRIQCghwcmlvcml0eRgCIAEoBRIWCg53aXRob3V0X3dvcmtlchgDIAEoCCKlAQoJU2VsZWN0aW9uEgsKA2lkcxgBIAMoCRIkCgZmaWx0ZXIYAiABKAsyFC5oZWRkbGUudjEuSm9iRmlsdGVyEgsKA2FsbBgDIAEoCBITCgt3aG9sZV9mbG93cxgEIAEoCBIYChB0YWdnZWRfd29ya2Zsb3dzGAUgASgIEikKD2ZvdW5kX2luX3N0YXRlcxgGIAMoDjIQLmhlZGRsZS52MS5TdGF0ZSLTBQoJT3BlcmF0aW9uEgoKAmlkGAEgASgJEiEKBmFjdGlvbhgCIAEoDjIRLmhlZGRsZS52MS5BY3Rpb24SJwoJc2VsZWN0aW9uGAMgASgLMhQuaGVkZGxlLnYxLlNlbGVjdGlvbhIMCgRub3RlGAQgASgJEg4KBmF1dGhvchgFIAEoCRIuCgpjcmVhdGVkX2F0GAYgASgLMhouZ29vZ2xlLnByb3RvYnVmLlRpbWVzdGFtcBIvCgtmaW5pc2hlZF9hdBgHIAEoCzIaLmdvb2dsZS5wcm90b2J1Zi5UaW1lc3RhbXASDQoFdG90YWwYCCABKAMSDAoEbW9yZRgJIAEoCBIMCgRkb25lGAogASgDEg8KB2NoYW5nZWQYCyABKAMSEwoLcGFzc2VkX292ZXIYDCABKAMSDgoGZmFpbGVkGA0gASgDEg0KBWVycm9yGA4gASgJEhYKDnN0b3BfcmVxdWVzdGVkGA8gASgIEhIKCnN0b3BwZWRfYnkYECABKAkSDQoFdHJpZWQYESADKAkSDgoGdHJ5aW5nGBIgASgIEg0KBWZvcmNlGBMgASgIEg4KBnNpZ25hbBgUIAEoCRIRCglmcm9tX2NhbGwYFSABKAkSDwoHaW5fdHVybhgWIAEoCBITCgtyZWNvbW1lbmRlZBgXIAEoCBIVCg1za2lwX2luX2RvdWJ0GBggASgIEg8KB3NraXBwZWQYGSADKAkSFwoPaW5jbHVkZV9vbWl0dGVkGBogASgIEg8KB2Rlc3BpdGUYGyADKAkSJgoHcmVmdXNlZBgcIAMoCzIVLmhlZGRsZS52MS5SZWZ1c2VkUnVuEhQKDHJlZnVzZWRfcnVucxgdIAEoAxIMCgRza2lwGB4gASgIEgwKBG9ubHkYHyABKAgSEQoJdW5zdGFydGVkGCAgASgIEh0KBG1vdmUYISABKAsyDy5oZWRkbGUudjEuTW92ZSIoCgpSZWZ1c2VkUnVuEgoKAmlkGAEgASgJEg4KBnJlYXNvbhgCIAEoCSLsAgocT3BlcmF0aW9uU2VydmljZUNvdW50UmVxdWVzdBIhCgZhY3Rpb24YASABKA4yES5oZWRkbGUudjEuQWN0aW9uEicKCXNlbGVjdGlvbhgCIAEoCzIULmhlZGRsZS52MS5TZWxlY3Rpb24SDQoFZm9yY2UYAyABKAgSFgoOY2FuY2VsbGVkX25vZGUYBCABKAUSEgoKZG93bnN0cmVhbRgFIAEoCBIRCglmcm9tX2NhbGwYBiABKAkSDgoGc2lnbmFsGAcgASgJEhMKC3JlY29tbWVuZGVkGAggASgIEhUKDXNraXBfaW5fZG91YnQYCSABKAgSFwoPaW5jbHVkZV9vbWl0dGVkGAogASgIEg8KB2Rlc3BpdGUYCyADKAkSDAoEc2tpcBgMIAEoCBIMCgRvbmx5GA0gASgIEhEKCXVuc3RhcnRlZBgOIAEoCBIdCgRtb3ZlGA8gASgLMg8uaGVkZGxlLnYxLk1vdmUioAMKHU9wZXJhdGlvblNlcnZpY2VDb3VudFJlc3BvbnNlEgwKBGpvYnMYASABKAMSDAoEbW9yZRgCIAEoCBIRCgl3b3JrZmxvd3MYAyABKAMSDgoGc3BhcmVkGAQgASgDEhIKCm9wZW5fbWFya3MYBSABKAMSDQoFbm90ZXMYBiADKAkSDwoHcmVwZWF0cxgHIAEoAxITCgtwYXNzZWRfb3ZlchgIIAEoAxIYChB0YWdnZWRfd29ya2Zsb3dzGBQgASgDEiwKDHN0YXJ0ZWRfcnVucxgVIAEoCzIWLmhlZGRsZS52MS5TdGFydGVkUnVucxIQCghpbl9kb3VidBgWIAEoAxIVCg1yZXRyeV93YXJuaW5nGBcgASgJEg8KB29taXR0ZWQYGCABKAMSEgoKaW5jb21wbGV0ZRgZIAEoCBInCgdzdW1tYXJ5GBogASgLMhYuaGVkZGxlLnYxLlBsYW5TdW1tYXJ5EhQKDHJlZnVzZWRfcnVucxgbIAEoAxIPCgdkZXNwaXRlGBwgAygJEhEKCW5vX3dvcmtlchgoIAEoCSJACgtTdGFydGVkUnVucxIjCgRydW5zGAEgAygLMhUuaGVkZGxlLnYxLlN0YXJ0ZWRSdW4SDAoEbW9yZRgCIAEoCCJECgpTdGFydGVkUnVuEgoKAmlkGAEgASgJEgwKBGtpbmQYAiABKAkSDgoGdW5pcXVlGAMgASgJEgwKBG9wZW4YBCABKAgioQQKHE9wZXJhdGlvblNlcnZpY2VTdGFydFJlcXVlc3QSCgoCaWQYASABKAkSIQoGYWN0aW9uGAIgASgOMhEuaGVkZGxlLnYxLkFjdGlvbhInCglzZWxlY3Rpb24YAyABKAsyFC5oZWRkbGUudjEuU2VsZWN0aW9uEgwKBG5vdGUYBCABKAkSEgoKZG93bnN0cmVhbRgFIAEoCBINCgVmb3JjZRgGIAEoCBIRCgl0cnlfZmlyc3QYByABKAUSDgoGc2lnbmFsGAggASgJEhIKCnZhbHVlX2pzb24YCSABKAkSRQoHaGVhZGVycxg8IAMoCzI0LmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlU3RhcnRSZXF1ZXN0LkhlYWRlcnNFbnRyeRIRCglmcm9tX2NhbGwYCiABKAkSEwoLcmVjb21tZW5kZWQYCyABKAgSFQoNc2tpcF9pbl9kb3VidBgMIAEoCBIXCg9pbmNsdWRlX29taXR0ZWQYDSABKAgSDwoHZGVzcGl0ZRgOIAMoCRITCgt0eXBlZF92YWx1ZRgPIAEoCBIMCgRza2lwGBAgASgIEgwKBG9ubHkYESABKAgSEQoJdW5zdGFydGVkGBIgASgIEh0KBG1vdmUYEyABKAsyDy5oZWRkbGUudjEuTW92ZRouCgxIZWFkZXJzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJXCh1PcGVyYXRpb25TZXJ2aWNlU3RhcnRSZXNwb25zZRInCglvcGVyYXRpb24YASABKAsyFC5oZWRkbGUudjEuT3BlcmF0aW9uEg0KBW5vdGVzGAIgAygJIigKGk9wZXJhdGlvblNlcnZpY2VHZXRSZXF1ZXN0EgoKAmlkGAEgASgJIkYKG09wZXJhdGlvblNlcnZpY2VHZXRSZXNwb25zZRInCglvcGVyYXRpb24YASABKAsyFC5oZWRkbGUudjEuT3BlcmF0aW9uIlUKG09wZXJhdGlvblNlcnZpY2VMaXN0UmVxdWVzdBIPCgdydW5uaW5nGAEgASgIEhEKCXBhZ2Vfc2l6ZRgCIAEoBRISCgpwYWdlX3Rva2VuGAMgASgJImEKHE9wZXJhdGlvblNlcnZpY2VMaXN0UmVzcG9uc2USKAoKb3BlcmF0aW9ucxgBIAMoCzIULmhlZGRsZS52MS5PcGVyYXRpb24SFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJIikKG09wZXJhdGlvblNlcnZpY2VTdG9wUmVxdWVzdBIKCgJpZBgBIAEoCSIeChxPcGVyYXRpb25TZXJ2aWNlU3RvcFJlc3BvbnNlInQKG09wZXJhdGlvblNlcnZpY2VQbGFuUmVxdWVzdBIrCghjb21tYW5kcxgBIAMoCzIZLmhlZGRsZS52MS5QbGFubmVkQ29tbWFuZBIRCgltYXhfY2FyZHMYAiABKAUSFQoNbWVyZ2VfYmF0Y2hlcxgDIAEoCCLNAwoOUGxhbm5lZENvbW1hbmQSKgoGY2FuY2VsGAEgASgLMhguaGVkZGxlLnYxLkNhbmNlbFJlcXVlc3RIABIoCgVyZXRyeRgCIAEoCzIXLmhlZGRsZS52MS5SZXRyeVJlcXVlc3RIABIsCgdkaXNtaXNzGAMgASgLMhkuaGVkZGxlLnYxLkRpc21pc3NSZXF1ZXN0SAASKgoGZGVsZXRlGAQgASgLMhguaGVkZGxlLnYxLkRlbGV0ZVJlcXVlc3RIABI1CgdydW5fbm93GAUgASgLMiIuaGVkZGxlLnYxLkpvYlNlcnZpY2VSdW5Ob3dSZXF1ZXN0SAASOwoKcmV0cnlfd2l0aBgGIAEoCzIlLmhlZGRsZS52MS5Kb2JTZXJ2aWNlUmV0cnlXaXRoUmVxdWVzdEgAEjUKDGRpc21pc3NfbWFyaxgHIAEoCzIdLmhlZGRsZS52MS5EaXNtaXNzTWFya1JlcXVlc3RIABIrCgdnaXZlX3VwGAggASgLMhguaGVkZGxlLnYxLkdpdmVVcFJlcXVlc3RIABIoCgVyZXJ1bhgJIAEoCzIXLmhlZGRsZS52MS5SZXJ1blJlcXVlc3RIAEIJCgdjb21tYW5kIj4KHE9wZXJhdGlvblNlcnZpY2VQbGFuUmVzcG9uc2USHgoFcGxhbnMYASADKAsyDy5oZWRkbGUudjEuUGxhbiKlAwoEUGxhbhIPCgdyZWZ1c2VkGAEgASgJEgwKBGpvYnMYAiABKAMSDAoEbW9yZRgDIAEoCBINCgVub3RlcxgEIAMoCRIPCgdyZXBlYXRzGAUgASgDEiwKDHN0YXJ0ZWRfcnVucxgUIAEoCzIWLmhlZGRsZS52MS5TdGFydGVkUnVucxIaChJjYW5jZWxzX3Rha2VuX2JhY2sYBiABKAMSEAoIcmVzb2x2ZWQYByABKAMSFQoNcmV0cnlfd2FybmluZxgIIAEoCRIQCghpbl9kb3VidBgJIAEoAxIPCgdvbWl0dGVkGAogASgDEicKB3Jlc3VsdHMYCyADKAsyFi5oZWRkbGUudjEuUmV0cnlSZXN1bHQSJQoFY2FyZHMYDCADKAsyFi5oZWRkbGUudjEuUGxhbm5lZENhcmQSFAoMcmVwZWF0c19ub3RlGA0gASgJEicKB3N1bW1hcnkYDiABKAsyFi5oZWRkbGUudjEuUGxhblN1bW1hcnkSDwoHZGVzcGl0ZRgPIAMoCRIaChJyZWNpcGllbnRfd2FybmluZ3MYECADKAkiQgodT3BlcmF0aW9uU2VydmljZUFkdmlzZVJlcXVlc3QSEwoLd29ya2Zsb3dfaWQYASABKAkSDAoEbm9kZRgCIAEoBSJsCh5PcGVyYXRpb25TZXJ2aWNlQWR2aXNlUmVzcG9uc2USJAoFc3RlcHMYASADKAsyFS5oZWRkbGUudjEuQWR2aWNlU3RlcBIkCgViYXRjaBgCIAEoCzIVLmhlZGRsZS52MS5BZHZpY2VTdGVwIuABCgpBZHZpY2VTdGVwEg8KB2NvbW1hbmQYASABKAkSDQoFbGFiZWwYAiABKAkSEwoLd29ya2Zsb3dfaWQYAyABKAkSDAoEbm9kZRgEIAEoBRIQCghydW5fbmFtZRgFIAEoCRIMCgRwYXRoGAYgASgJEhMKC3JlY29tbWVuZGVkGAcgASgIEg8KB2Rlc3BpdGUYCCADKAkSDwoHZHJ5X3J1bhgJIAEoCBIOCgZyZWFzb24YCiABKAkSDwoHd2FybmluZxgLIAEoCRIXCg9pbmNsdWRlX29taXR0ZWQYDCABKAgiaAoLUGxhblN1bW1hcnkSDAoEcnVucxgBIAEoCRINCgVvbWl0cxgCIAEoCRINCgVyaXNrcxgDIAMoCRIMCgRqb2JzGAQgASgDEhAKCGF0X2xlYXN0GAUgASgIEg0KBXVwX3RvGAYgASgIIlcKC1BsYW5uZWRDYXJkEg0KBWdyb3VwGAEgASgFEgwKBGpvYnMYAiABKAMSDwoHcmVwZWF0cxgDIAEoAxIaChJvbmx5X2FmdGVyX2ZhaWx1cmUYBCABKAgq5AEKBkFjdGlvbhIWChJBQ1RJT05fVU5TUEVDSUZJRUQQABIQCgxBQ1RJT05fUkVUUlkQARIRCg1BQ1RJT05fQ0FOQ0VMEAISEgoOQUNUSU9OX0RJU01JU1MQAxIRCg1BQ1RJT05fREVMRVRFEAQSEgoOQUNUSU9OX1JVTl9OT1cQBRIXChNBQ1RJT05fRElTTUlTU19NQVJLEAYSDwoLQUNUSU9OX1BPU1QQBxIVChFBQ1RJT05fUkVUUllfRlJPTRAIEhAKDEFDVElPTl9SRVJVThAJEg8KC0FDVElPTl9NT1ZFEAoyngUKEE9wZXJhdGlvblNlcnZpY2USXwoFQ291bnQSJy5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZUNvdW50UmVxdWVzdBooLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlQ291bnRSZXNwb25zZSIDkAIBElcKBFBsYW4SJi5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZVBsYW5SZXF1ZXN0GicuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VQbGFuUmVzcG9uc2USYgoGQWR2aXNlEiguaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VBZHZpc2VSZXF1ZXN0GikuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VBZHZpc2VSZXNwb25zZSIDkAIBEloKBVN0YXJ0EicuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VTdGFydFJlcXVlc3QaKC5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZVN0YXJ0UmVzcG9uc2USWQoDR2V0EiUuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VHZXRSZXF1ZXN0GiYuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VHZXRSZXNwb25zZSIDkAIBElwKBExpc3QSJi5oZWRkbGUudjEuT3BlcmF0aW9uU2VydmljZUxpc3RSZXF1ZXN0GicuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VMaXN0UmVzcG9uc2UiA5ACARJXCgRTdG9wEiYuaGVkZGxlLnYxLk9wZXJhdGlvblNlcnZpY2VTdG9wUmVxdWVzdBonLmhlZGRsZS52MS5PcGVyYXRpb25TZXJ2aWNlU3RvcFJlc3BvbnNlQj1aO2dpdGh1Yi5jb20vaGVkZGxlLWlvL2hlZGRsZS9pbnRlcm5hbC9nZW4vaGVkZGxlL3YxO2hlZGRsZXYxYgZwcm90bzM", [file_google_protobuf_timestamp, file_heddle_v1_common, file_heddle_v1_queue, file_heddle_v1_workflow]);
+
+/**
+ * Move is the destination of ACTION_MOVE. Set `queue`, `priority` or both; the jobs keep their value of the other.
+ *
+ * @generated from message heddle.v1.Move
+ */
+export type Move = Message<"heddle.v1.Move"> & {
+  /**
+   * @generated from field: string queue = 1;
+   */
+  queue: string;
+
+  /**
+   * As in JobSpec, or 0 to keep the priority.
+   *
+   * @generated from field: int32 priority = 2;
+   */
+  priority: number;
+
+  /**
+   * If false, Start is rejected unless connected workers take the jobs' kinds from `queue`.
+   *
+   * @generated from field: bool without_worker = 3;
+   */
+  withoutWorker: boolean;
+};
+
+/**
+ * Describes the message heddle.v1.Move.
+ * Use `create(MoveSchema)` to create a new message.
+ */
+export const MoveSchema: GenMessage<Move> = /*@__PURE__*/
+  messageDesc(file_heddle_v1_operation, 0);
 
 /**
  * Selection specifies the jobs for an operation: a list of IDs, a filter, or all jobs.
@@ -80,7 +113,7 @@ export type Selection = Message<"heddle.v1.Selection"> & {
  * Use `create(SelectionSchema)` to create a new message.
  */
 export const SelectionSchema: GenMessage<Selection> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 0);
+  messageDesc(file_heddle_v1_operation, 1);
 
 /**
  * @generated from message heddle.v1.Operation
@@ -260,6 +293,28 @@ export type Operation = Message<"heddle.v1.Operation"> & {
    * @generated from field: int64 refused_runs = 29;
    */
   refusedRuns: bigint;
+
+  /**
+   * As in OperationServiceStartRequest.
+   *
+   * @generated from field: bool skip = 30;
+   */
+  skip: boolean;
+
+  /**
+   * @generated from field: bool only = 31;
+   */
+  only: boolean;
+
+  /**
+   * @generated from field: bool unstarted = 32;
+   */
+  unstarted: boolean;
+
+  /**
+   * @generated from field: heddle.v1.Move move = 33;
+   */
+  move?: Move | undefined;
 };
 
 /**
@@ -267,7 +322,7 @@ export type Operation = Message<"heddle.v1.Operation"> & {
  * Use `create(OperationSchema)` to create a new message.
  */
 export const OperationSchema: GenMessage<Operation> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 1);
+  messageDesc(file_heddle_v1_operation, 2);
 
 /**
  * RefusedRun is a run that a bulk repair has left unchanged, for example because its refund has run.
@@ -293,7 +348,7 @@ export type RefusedRun = Message<"heddle.v1.RefusedRun"> & {
  * Use `create(RefusedRunSchema)` to create a new message.
  */
 export const RefusedRunSchema: GenMessage<RefusedRun> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 2);
+  messageDesc(file_heddle_v1_operation, 3);
 
 /**
  * @generated from message heddle.v1.OperationServiceCountRequest
@@ -360,6 +415,26 @@ export type OperationServiceCountRequest = Message<"heddle.v1.OperationServiceCo
    * @generated from field: repeated string despite = 11;
    */
   despite: string[];
+
+  /**
+   * @generated from field: bool skip = 12;
+   */
+  skip: boolean;
+
+  /**
+   * @generated from field: bool only = 13;
+   */
+  only: boolean;
+
+  /**
+   * @generated from field: bool unstarted = 14;
+   */
+  unstarted: boolean;
+
+  /**
+   * @generated from field: heddle.v1.Move move = 15;
+   */
+  move?: Move | undefined;
 };
 
 /**
@@ -367,7 +442,7 @@ export type OperationServiceCountRequest = Message<"heddle.v1.OperationServiceCo
  * Use `create(OperationServiceCountRequestSchema)` to create a new message.
  */
 export const OperationServiceCountRequestSchema: GenMessage<OperationServiceCountRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 3);
+  messageDesc(file_heddle_v1_operation, 4);
 
 /**
  * @generated from message heddle.v1.OperationServiceCountResponse
@@ -488,6 +563,14 @@ export type OperationServiceCountResponse = Message<"heddle.v1.OperationServiceC
    * @generated from field: repeated string despite = 28;
    */
   despite: string[];
+
+  /**
+   * For ACTION_MOVE, a warning that no connected worker would run the jobs, or empty. It is also included in `notes`.
+   * Set Move.without_worker if the user accepts it.
+   *
+   * @generated from field: string no_worker = 40;
+   */
+  noWorker: string;
 };
 
 /**
@@ -495,7 +578,7 @@ export type OperationServiceCountResponse = Message<"heddle.v1.OperationServiceC
  * Use `create(OperationServiceCountResponseSchema)` to create a new message.
  */
 export const OperationServiceCountResponseSchema: GenMessage<OperationServiceCountResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 4);
+  messageDesc(file_heddle_v1_operation, 5);
 
 /**
  * StartedRuns lists runs that the selected runs started, directly or indirectly, but that will not be cancelled or
@@ -524,7 +607,7 @@ export type StartedRuns = Message<"heddle.v1.StartedRuns"> & {
  * Use `create(StartedRunsSchema)` to create a new message.
  */
 export const StartedRunsSchema: GenMessage<StartedRuns> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 5);
+  messageDesc(file_heddle_v1_operation, 6);
 
 /**
  * @generated from message heddle.v1.StartedRun
@@ -564,7 +647,7 @@ export type StartedRun = Message<"heddle.v1.StartedRun"> & {
  * Use `create(StartedRunSchema)` to create a new message.
  */
 export const StartedRunSchema: GenMessage<StartedRun> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 6);
+  messageDesc(file_heddle_v1_operation, 7);
 
 /**
  * @generated from message heddle.v1.OperationServiceStartRequest
@@ -682,6 +765,32 @@ export type OperationServiceStartRequest = Message<"heddle.v1.OperationServiceSt
    * @generated from field: bool typed_value = 15;
    */
   typedValue: boolean;
+
+  /**
+   * For ACTION_DISMISS, as in DismissRequest.
+   *
+   * @generated from field: bool skip = 16;
+   */
+  skip: boolean;
+
+  /**
+   * For ACTION_RERUN, as in RerunRequest. The omitted jobs count in Operation.passed_over.
+   *
+   * @generated from field: bool only = 17;
+   */
+  only: boolean;
+
+  /**
+   * @generated from field: bool unstarted = 18;
+   */
+  unstarted: boolean;
+
+  /**
+   * For ACTION_MOVE.
+   *
+   * @generated from field: heddle.v1.Move move = 19;
+   */
+  move?: Move | undefined;
 };
 
 /**
@@ -689,7 +798,7 @@ export type OperationServiceStartRequest = Message<"heddle.v1.OperationServiceSt
  * Use `create(OperationServiceStartRequestSchema)` to create a new message.
  */
 export const OperationServiceStartRequestSchema: GenMessage<OperationServiceStartRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 7);
+  messageDesc(file_heddle_v1_operation, 8);
 
 /**
  * @generated from message heddle.v1.OperationServiceStartResponse
@@ -713,7 +822,7 @@ export type OperationServiceStartResponse = Message<"heddle.v1.OperationServiceS
  * Use `create(OperationServiceStartResponseSchema)` to create a new message.
  */
 export const OperationServiceStartResponseSchema: GenMessage<OperationServiceStartResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 8);
+  messageDesc(file_heddle_v1_operation, 9);
 
 /**
  * @generated from message heddle.v1.OperationServiceGetRequest
@@ -730,7 +839,7 @@ export type OperationServiceGetRequest = Message<"heddle.v1.OperationServiceGetR
  * Use `create(OperationServiceGetRequestSchema)` to create a new message.
  */
 export const OperationServiceGetRequestSchema: GenMessage<OperationServiceGetRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 9);
+  messageDesc(file_heddle_v1_operation, 10);
 
 /**
  * @generated from message heddle.v1.OperationServiceGetResponse
@@ -747,7 +856,7 @@ export type OperationServiceGetResponse = Message<"heddle.v1.OperationServiceGet
  * Use `create(OperationServiceGetResponseSchema)` to create a new message.
  */
 export const OperationServiceGetResponseSchema: GenMessage<OperationServiceGetResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 10);
+  messageDesc(file_heddle_v1_operation, 11);
 
 /**
  * @generated from message heddle.v1.OperationServiceListRequest
@@ -776,7 +885,7 @@ export type OperationServiceListRequest = Message<"heddle.v1.OperationServiceLis
  * Use `create(OperationServiceListRequestSchema)` to create a new message.
  */
 export const OperationServiceListRequestSchema: GenMessage<OperationServiceListRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 11);
+  messageDesc(file_heddle_v1_operation, 12);
 
 /**
  * @generated from message heddle.v1.OperationServiceListResponse
@@ -798,7 +907,7 @@ export type OperationServiceListResponse = Message<"heddle.v1.OperationServiceLi
  * Use `create(OperationServiceListResponseSchema)` to create a new message.
  */
 export const OperationServiceListResponseSchema: GenMessage<OperationServiceListResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 12);
+  messageDesc(file_heddle_v1_operation, 13);
 
 /**
  * @generated from message heddle.v1.OperationServiceStopRequest
@@ -815,7 +924,7 @@ export type OperationServiceStopRequest = Message<"heddle.v1.OperationServiceSto
  * Use `create(OperationServiceStopRequestSchema)` to create a new message.
  */
 export const OperationServiceStopRequestSchema: GenMessage<OperationServiceStopRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 13);
+  messageDesc(file_heddle_v1_operation, 14);
 
 /**
  * @generated from message heddle.v1.OperationServiceStopResponse
@@ -828,7 +937,7 @@ export type OperationServiceStopResponse = Message<"heddle.v1.OperationServiceSt
  * Use `create(OperationServiceStopResponseSchema)` to create a new message.
  */
 export const OperationServiceStopResponseSchema: GenMessage<OperationServiceStopResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 14);
+  messageDesc(file_heddle_v1_operation, 15);
 
 /**
  * @generated from message heddle.v1.OperationServicePlanRequest
@@ -861,7 +970,7 @@ export type OperationServicePlanRequest = Message<"heddle.v1.OperationServicePla
  * Use `create(OperationServicePlanRequestSchema)` to create a new message.
  */
 export const OperationServicePlanRequestSchema: GenMessage<OperationServicePlanRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 15);
+  messageDesc(file_heddle_v1_operation, 16);
 
 /**
  * PlannedCommand is a request to evaluate without executing it.
@@ -934,7 +1043,7 @@ export type PlannedCommand = Message<"heddle.v1.PlannedCommand"> & {
  * Use `create(PlannedCommandSchema)` to create a new message.
  */
 export const PlannedCommandSchema: GenMessage<PlannedCommand> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 16);
+  messageDesc(file_heddle_v1_operation, 17);
 
 /**
  * @generated from message heddle.v1.OperationServicePlanResponse
@@ -953,7 +1062,7 @@ export type OperationServicePlanResponse = Message<"heddle.v1.OperationServicePl
  * Use `create(OperationServicePlanResponseSchema)` to create a new message.
  */
 export const OperationServicePlanResponseSchema: GenMessage<OperationServicePlanResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 17);
+  messageDesc(file_heddle_v1_operation, 18);
 
 /**
  * Plan describes what a command would do if it ran now.
@@ -1091,7 +1200,7 @@ export type Plan = Message<"heddle.v1.Plan"> & {
  * Use `create(PlanSchema)` to create a new message.
  */
 export const PlanSchema: GenMessage<Plan> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 18);
+  messageDesc(file_heddle_v1_operation, 19);
 
 /**
  * @generated from message heddle.v1.OperationServiceAdviseRequest
@@ -1115,7 +1224,7 @@ export type OperationServiceAdviseRequest = Message<"heddle.v1.OperationServiceA
  * Use `create(OperationServiceAdviseRequestSchema)` to create a new message.
  */
 export const OperationServiceAdviseRequestSchema: GenMessage<OperationServiceAdviseRequest> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 19);
+  messageDesc(file_heddle_v1_operation, 20);
 
 /**
  * @generated from message heddle.v1.OperationServiceAdviseResponse
@@ -1142,7 +1251,7 @@ export type OperationServiceAdviseResponse = Message<"heddle.v1.OperationService
  * Use `create(OperationServiceAdviseResponseSchema)` to create a new message.
  */
 export const OperationServiceAdviseResponseSchema: GenMessage<OperationServiceAdviseResponse> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 20);
+  messageDesc(file_heddle_v1_operation, 21);
 
 /**
  * AdviceStep is a command that the engine advises.
@@ -1235,7 +1344,7 @@ export type AdviceStep = Message<"heddle.v1.AdviceStep"> & {
  * Use `create(AdviceStepSchema)` to create a new message.
  */
 export const AdviceStepSchema: GenMessage<AdviceStep> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 21);
+  messageDesc(file_heddle_v1_operation, 22);
 
 /**
  * PlanSummary describes a retry or rerun in short phrases for people. The plan's `notes` have the details.
@@ -1291,7 +1400,7 @@ export type PlanSummary = Message<"heddle.v1.PlanSummary"> & {
  * Use `create(PlanSummarySchema)` to create a new message.
  */
 export const PlanSummarySchema: GenMessage<PlanSummary> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 22);
+  messageDesc(file_heddle_v1_operation, 23);
 
 /**
  * PlannedCard counts the jobs on one graph card that a command would run. A flow counts as one job.
@@ -1332,7 +1441,7 @@ export type PlannedCard = Message<"heddle.v1.PlannedCard"> & {
  * Use `create(PlannedCardSchema)` to create a new message.
  */
 export const PlannedCardSchema: GenMessage<PlannedCard> = /*@__PURE__*/
-  messageDesc(file_heddle_v1_operation, 23);
+  messageDesc(file_heddle_v1_operation, 24);
 
 /**
  * @generated from enum heddle.v1.Action
@@ -1404,6 +1513,22 @@ export enum Action {
    * @generated from enum value: ACTION_RETRY_FROM = 8;
    */
   RETRY_FROM = 8,
+
+  /**
+   * Repeats jobs that have run, as WorkflowService.Rerun does. The selected jobs of one run are rerun together, oldest run
+   * first.
+   *
+   * @generated from enum value: ACTION_RERUN = 9;
+   */
+  RERUN = 9,
+
+  /**
+   * Moves unfinished jobs to another queue or priority. It skips running jobs and waits. If the filter selects a whole
+   * run or batch, jobs that are added to it later inherit the new priority, but not the queue.
+   *
+   * @generated from enum value: ACTION_MOVE = 10;
+   */
+  MOVE = 10,
 }
 
 /**
