@@ -8,7 +8,8 @@ import { toast } from "./components/toast.tsx";
 import { capital, plural } from "./format.ts";
 import type { CancelResponse, Job } from "./gen/api.ts";
 import { isFlow } from "./jobrow.tsx";
-import { extentOf, forceOption } from "./operations.ts";
+import { moveAction } from "./move.ts";
+import { extentOf, forceOption, RERUN_TEXT, rerunOptions } from "./operations.ts";
 import { actionWithQuestion, confirmRecipients, nodeAddress, perform, type Action, type Warning } from "./perform.ts";
 import { planOf } from "./plan.ts";
 import { downstream, flowRetries, groupRetries, jobRetries, requireOutOfDate, runAnyway } from "./retries.ts";
@@ -39,12 +40,18 @@ function canResolve(t: Pick<Target, "state" | "trouble">): boolean {
   return t.state === "failed" && !t.trouble?.markOpen && !t.trouble?.resolved;
 }
 
+/** Whether a job can count as skipped. A producer cannot, because its batch would lack jobs. */
+function canSkip(t: Target): boolean {
+  return (t.state === "failed" || t.state === "cancelled") && Boolean(t.inGraph) && !t.trouble?.producer;
+}
+
 /** Actions on a job. */
 export function jobActions(t: Target): Action[] {
   if (!isOperator.value) return [];
   const list: Action[] = [];
   if (t.trouble?.leftOut) return list;
   if (t.state === "failed" || t.state === "cancelled") list.push(...(isFlow(t.kind) ? [...flowRetries(t), startOver(t)] : jobRetries(t)), dismiss(t));
+  if (canSkip(t)) list.push(skip(t, "job"));
   if (t.trouble?.obsolete) list.push(runAnyway(t));
   if (t.state === "succeeded" && (t.kind === "heddle.signal" || t.kind === "heddle.approval")) list.push(waitAgain(t));
   if (t.kind === "heddle.signal" && !ended(t.state)) list.push(signal(t), reject(t));
@@ -53,6 +60,7 @@ export function jobActions(t: Target): Action[] {
   if (t.inGraph && hasRun(t.state) && !t.trouble?.replaced) list.push(rerun(t));
   if (t.held || canResolve(t)) list.push(giveUp(t));
   list.push(...troubleActions(t));
+  if (!ended(t.state) && t.state !== "running" && t.trouble?.queue) list.push(moveAction(t, "job"));
   if (!ended(t.state)) list.push(isFlow(t.kind) ? cancelFlow(t) : cancel(t, "job"));
   return withAdvice(list, t);
 }
@@ -98,10 +106,11 @@ export function batchActions(t: GroupTarget): Action[] {
   const list: Action[] = [];
   if (canRetry(t)) list.push(...groupRetries(t));
   else if (t.isObsolete && ended(t.state)) list.push(runAnyway(t));
+  if (t.failed > 0 || t.state === "failed" || t.state === "cancelled") list.push(skip(t, t.isItem ? "item" : "batch"));
   if (t.open && !ended(t.state)) list.push(seal(t));
   if (hasRun(t.state)) list.push(rerun(t));
   if (t.held || (t.state === "failed" && !t.isResolved)) list.push(giveUp(t));
-  if (!ended(t.state)) list.push(cancel(t, "batch"));
+  if (!ended(t.state)) list.push(moveAction(t, "batch"), cancel(t, "batch"));
   return withAdvice(list, t);
 }
 
@@ -117,7 +126,7 @@ export function workflowActions(t: Omit<GroupTarget, "node">): Action[] {
   } else if (!ended(t.state)) {
     list.push(t.paused ? resume(root) : pause(root));
     if (t.open) list.push(seal(root));
-    list.push(cancel(root, "workflow"));
+    list.push(moveAction(root, "workflow"), cancel(root, "workflow"));
   } else {
     list.push(rerun(root));
     if (t.state === "failed" && !t.isResolved) list.push(giveUp(root));
@@ -154,28 +163,28 @@ export function remove(t: Target, word: keyof typeof deletionTexts): Action {
   return { label: "Delete", effect: "Removes it and its history permanently", danger: true, isSecondary: true, commands: [{ delete: request }], run: () => void ask().catch((e: unknown) => toast(explain(e), "error")) };
 }
 
-const RERUN_TEXT = "The jobs run from the start, with new idempotency keys.";
-
 /** Repeats a node with everything inside and after it. The arguments of a job can be changed first. */
 function rerun(t: Target): Action {
   const label = t.node === 0 ? "Rerun" : "Rerun from here";
   const oldArgs = t.trouble?.queue ? t.trouble.argsJson : undefined;
-  return actionWithQuestion({ label, effect: t.node === 0 ? "Repeats all jobs, including those that succeeded" : "Repeats it, and everything after it" }, {
+  const narrowed = ({ only = false, unstarted = false }: Options) => ({ ...nodeAddress(t), only, unstarted });
+  return actionWithQuestion({ label, effect: t.node === 0 ? "Repeats all jobs, including those that succeeded" : "Repeats it and everything after it, or only this item" }, {
     title: t.node === 0 ? `Rerun all of ${t.label}?` : `Rerun from ${t.label}?`,
     text: RERUN_TEXT,
     repairs: t.workflowId,
     action: "Rerun",
     note: true,
     danger: true,
+    options: t.node === 0 ? [] : rerunOptions,
     ...(oldArgs ? { inputs: [{ name: "args", label: "Arguments", value: indented(oldArgs), isCode: true, required: true, fault: argsFault }] } : {}),
   }, async (a) => {
     const args = compact(a.inputs.args ?? "");
     const isChanged = oldArgs !== undefined && args !== compact(oldArgs);
-    const request = { ...nodeAddress(t), note: a.note, ...(isChanged ? { argsJson: args } : {}) };
+    const request = { ...narrowed(a.options), note: a.note, ...(isChanged ? { argsJson: args } : {}) };
     if (isChanged && t.trouble?.kind === "smtp" && !await confirmRecipients({ rerun: request })) return "Nothing was changed";
     await call("WorkflowService/Rerun", request);
     return "The rerun has started";
-  }, () => ({ rerun: nodeAddress(t) }));
+  }, (options) => ({ rerun: narrowed(options) }));
 }
 
 /** Repeats the out-of-date nodes of a run together. One that is rerun alone may read the stale result of another. */
@@ -295,13 +304,31 @@ function dismissMark(t: Target): Action {
 function dismiss(t: Target): Action {
   return actionWithQuestion({ label: "Count as succeeded", effect: "Dependent jobs continue as if it had succeeded" }, {
     title: `Count ${t.label} as succeeded?`,
-    text: `It counts as succeeded from now on, and the work that depends on it continues.${t.trouble?.markOpen ? " Its compensation status is still listed as a problem." : ""} The CLI equivalent is heddle dismiss.`,
+    text: `It counts as succeeded from now on, and the work that depends on it continues.${canSkip(t) ? " To give up the item instead, choose Skip this item." : ""}${t.trouble?.markOpen ? " Its compensation status is still listed as a problem." : ""} The CLI equivalent is heddle dismiss.`,
     action: "Count as succeeded",
     note: true,
   }, async (a) => {
     await call("WorkflowService/Dismiss", { ...nodeAddress(t), despite: a.despite, note: a.note });
     return `Counted ${t.label} as succeeded`;
   }, (_, despite) => ({ dismiss: { ...nodeAddress(t), despite } }));
+}
+
+/** Gives up a failed job, or the failed jobs of a batch. */
+function skip(t: Target, word: "job" | "item" | "batch"): Action {
+  const [label, isJob] = [word === "batch" ? "Skip the failed items" : "Skip this item", word === "job"];
+  const name = isJob ? t.label : `the failed jobs of ${t.label}`;
+  const request = (despite: string[]) => ({ ...nodeAddress(t), skip: true, despite });
+  const effect = isJob ? "It counts as skipped, so the jobs that need its success" : "Its failed and cancelled jobs count as skipped, so the jobs that need their success";
+  const action = actionWithQuestion({ label, effect: "Dependent jobs never start, and the run continues" }, {
+    title: `Skip ${name}?`,
+    text: `${effect} never start, and the rest of the run continues. Count as succeeded would run those jobs. The CLI equivalent is heddle dismiss --skip.`,
+    action: label,
+    note: true,
+  }, async (a) => {
+    await call("WorkflowService/Dismiss", { ...request(a.despite), note: a.note });
+    return `Skipped ${name}`;
+  }, (_, despite) => ({ dismiss: request(despite) }));
+  return { ...action, isSecondary: !ended(t.state) };
 }
 
 /** Ends a node that waits. What is no JSON is sent as text. */

@@ -41,7 +41,7 @@ export function stretches(j: Job): Stretch[] {
     out.push({ ...attemptStretch(a), from, to: lastEnd });
     const undone = millis(a.undoneAt);
     if (undone !== undefined) { // until somebody did something about it
-      if (undone > lastEnd) out.push({ ...waitStretch(j.dismissed && undone === finished ? "Waited until somebody counted it as succeeded" : "Waited until somebody retried it", lastEnd, undone), over: true });
+      if (undone > lastEnd) out.push({ ...waitStretch(`Waited until somebody ${undone === finished ? remedyOf(j) : "retried it"}`, lastEnd, undone), over: true });
       lastEnd = undone;
     }
     n++;
@@ -56,7 +56,7 @@ export function stretches(j: Job): Stretch[] {
     });
   } else if (!ended(state) && state !== "running" && lastEnd !== undefined) {
     out.push({ state, what: waitsFor[state] ?? "Waits", from: lastEnd, to: undefined, waits: true });
-  } else if (ended(state) && finished !== undefined && lastEnd !== undefined && !isAttemptRecorded && !j.dismissed) {
+  } else if (ended(state) && finished !== undefined && lastEnd !== undefined && !isAttemptRecorded && !j.dismissed && !skipOf(j)) {
     if (finished > lastEnd) out.push(waitStretch("Waited", lastEnd, finished));
     if (state === "failed") out.push({ ...attemptStretch({ how: "failed", worker: j.worker ?? "", error: j.error ?? "", attempt: j.attempt ?? 0 }), from: finished, to: finished });
   }
@@ -136,6 +136,18 @@ export function historyOf(j: Job): Entry[] {
 /** By whom a dismissed job was dismissed, and why; undefined if that is no longer recorded. */
 export function dismissalOf(j: Job): Event | undefined {
   return j.dismissed ? j.actions?.find((e) => e.what === "dismiss") : undefined;
+}
+
+/** The event with which somebody has skipped a job, if that is why it is skipped. */
+export function skipOf(j: Job): Event | undefined {
+  const latest = j.actions?.find((e) => e.what === "skip" || e.what === "retry" || e.what === "rerun");
+  return j.state === "STATE_SKIPPED" && latest?.what === "skip" ? latest : undefined;
+}
+
+/** What somebody did about the last failure of a job. */
+function remedyOf(j: Job): string {
+  if (skipOf(j)) return "skipped it";
+  return j.dismissed ? "counted it as succeeded" : "retried it";
 }
 
 /** What somebody did, as the history of a job says it. */

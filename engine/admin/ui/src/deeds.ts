@@ -15,6 +15,8 @@ const deeds: Record<string, Deed> = {
   cancel: { icon: "close", done: "cancelled" },
   "force cancel": { icon: "warning", done: "cancelled by force, without cleanup or undo" },
   dismiss: { icon: "check", done: "counted as succeeded" },
+  skip: { icon: "right", done: "skipped" },
+  move: { icon: "right", done: "moved" },
   marked: { icon: "warning", done: "marked" },
   "dismiss mark": { icon: "check", done: "resolved: its remaining work was undone manually" },
   "waive undo": { icon: "warning", done: "allowed to continue with the available undo functions" },

@@ -5,6 +5,8 @@ import type { Plan } from "./gen/api.ts";
 export interface ShownPlan extends Plan {
   /** The number of runs that a bulk repair would leave unchanged. */
   refusedRuns?: number;
+  /** Nothing can be planned or confirmed until the user has entered more. */
+  isIncomplete?: boolean;
 }
 
 /**

@@ -6,7 +6,7 @@ import { parseJson } from "./components/json.tsx";
 import { amendToast, toast } from "./components/toast.tsx";
 import type { ShownPlan } from "./despite.ts";
 import { number, plural } from "./format.ts";
-import type { Action as Bulk, Job, JobFilter, Operation, OperationServiceCountRequest, Plan, Selection } from "./gen/api.ts";
+import type { Action as ApiAction, Job, JobFilter, Operation, OperationServiceCountRequest, OperationServiceStartRequest, Plan, Selection } from "./gen/api.ts";
 import { refresh } from "./live.ts";
 import type { Action } from "./perform.ts";
 import { startedNotes } from "./plan.ts";
@@ -16,7 +16,17 @@ import { call, callWithId, explain } from "./rpc.ts";
 import { uuidv7 } from "./uuid.ts";
 import { openStates, type StateName } from "./state.ts";
 
-export type { Bulk };
+/** A bulk action as the user sees it. In the API, a skip is a dismissal with an option. */
+export type Bulk = ApiAction | "SKIP";
+
+function apiActionOf(a: Bulk): Pick<Operation, "action" | "skip"> {
+  return a === "SKIP" ? { action: "ACTION_DISMISS", skip: true } : { action: a };
+}
+
+/** The action that an operation carries out. */
+export function bulkOf(o: Operation): Bulk {
+  return o.skip ? "SKIP" : o.action ?? "ACTION_UNSPECIFIED";
+}
 
 interface Words {
   verb: string;
@@ -30,6 +40,8 @@ interface Words {
   danger?: boolean;
   /** It applies only to flows. */
   flows?: boolean;
+  /** It is not offered for a list of flows. */
+  notFlows?: boolean;
   on: readonly StateName[];
   /** Why it would change none of the jobs. */
   nothing?: string;
@@ -43,6 +55,14 @@ export const forceOption = {
   action: "Cancel by force",
 };
 
+export const RERUN_TEXT = "The jobs run from the start, with new idempotency keys.";
+
+/** The options that narrow a rerun. */
+export const rerunOptions: Option[] = [
+  { name: "only", label: "Only this item: repeat nothing outside its batch" },
+  { name: "unstarted", label: "Omit jobs whose dependents have started" },
+];
+
 const words: Record<Bulk, Words> = {
   ACTION_UNSPECIFIED: { verb: "Do", text: "", on: [] },
   ACTION_POST: { verb: "Post", does: "Post a message to", flows: true, text: "Each flow gets the message once.", nothing: "none is an open flow", on: openStates },
@@ -52,7 +72,10 @@ const words: Record<Bulk, Words> = {
     verb: "Run again from a call", flows: true, danger: true, on: [...openStates, "succeeded", "failed", "cancelled"],
     text: "Each flow discards the results of its last call with that name and of all later calls, and repeats them. Their earlier effects are not undone.",
   },
-  ACTION_DISMISS: { verb: "Count as succeeded", does: "Count", after: " as succeeded", text: "They count as succeeded from now on, and their workflows continue.", ofFlows: "They count as succeeded from now on, and the work that depends on them continues. They do not run again, and compensated work is not restored.", on: ["failed", "cancelled"] },
+  ACTION_DISMISS: { verb: "Count as succeeded", does: "Count", after: " as succeeded", text: "They count as succeeded from now on, so the jobs that depend on them run. To give up their items instead, choose Skip these items.", ofFlows: "They count as succeeded from now on, and the work that depends on them continues. They do not run again, and compensated work is not restored.", on: ["failed", "cancelled"] },
+  SKIP: { verb: "Skip these items", does: "Skip", notFlows: true, text: "They count as skipped, so the jobs that need their success never start, and their workflows continue without them. Count as succeeded would run those jobs.", on: ["failed", "cancelled"] },
+  ACTION_MOVE: { verb: "Move", text: "", on: ["blocked", "scheduled", "available", "retryable"] },
+  ACTION_RERUN: { verb: "Rerun", notFlows: true, danger: true, text: `${RERUN_TEXT} The work after them runs again too.`, on: ["succeeded", "failed", "cancelled"] },
   ACTION_DISMISS_MARK: { verb: "Resolve", flows: true, text: "Confirm after you have manually undone the remaining work of these flows. Their compensation statuses are then no longer listed as problems, and retention may remove the runs. The flows keep their outcomes.", nothing: "none has an unresolved compensation problem", on: ["failed", "cancelled", "succeeded"] },
   ACTION_CANCEL: { verb: "Cancel", text: "Waiting jobs are cancelled at once; running ones are asked to stop. Flows first undo their work.", ofFlows: "Their open calls are cancelled. Then each undoes its work.", danger: true, on: ["blocked", "scheduled", "available", "running", "retryable"] },
   ACTION_DELETE: { verb: "Delete", text: "A workflow is removed as a whole, with all its jobs and their history, even if only one of them is selected.", nothing: "their workflows have not finished", danger: true, on: ["succeeded", "failed", "cancelled", "skipped"] },
@@ -61,13 +84,13 @@ const words: Record<Bulk, Words> = {
 const compensationWords: Words = { ...words.ACTION_RETRY, does: "Retry the compensation of", ofFlows: "Each flow continues its compensation. The original work is not retried." };
 
 /** Word of an action: "Retry". */
-export function verb(a: Bulk | undefined): string {
-  return words[a ?? "ACTION_UNSPECIFIED"].verb;
+export function verb(a: Bulk): string {
+  return words[a].verb;
 }
 
 /** Actions that can apply to jobs in these states; to all states, if none is given. flows: the list is known to have flows. */
 export function bulkFor(shown: readonly StateName[], flows = false): Bulk[] {
-  return (Object.keys(words) as Bulk[]).filter((a) => (flows || !words[a].flows) && [...words[a].on, ...(flows && a === "ACTION_RUN_NOW" ? openStates : [])].some((s) => shown.length === 0 || shown.includes(s)));
+  return (Object.keys(words) as Bulk[]).filter((a) => !words[a][flows ? "notFlows" : "flows"] && [...words[a].on, ...(flows && a === "ACTION_RUN_NOW" ? openStates : [])].some((s) => shown.length === 0 || shown.includes(s)));
 }
 
 /** Whether all that a filter finds are flows. */
@@ -118,7 +141,7 @@ export interface Extent {
 }
 
 /** The options of an action that change its count. */
-type Counted = Pick<OperationServiceCountRequest, "force" | "downstream" | "fromCall" | "recommended" | "includeOmitted" | "despite">;
+type Counted = Pick<OperationServiceCountRequest, "force" | "downstream" | "fromCall" | "recommended" | "includeOmitted" | "despite" | "only" | "unstarted" | "move">;
 
 /** The largest page of a list. */
 const MAX_PAGE_SIZE = 500;
@@ -135,13 +158,14 @@ export async function listJobs(filter: JobFilter, most: number): Promise<Job[]> 
   return jobs;
 }
 
-function amountOf(n: number, word: string, isLowerBound = false): string {
+/** "3 jobs", or "3+ jobs" for a lower bound. */
+export function amountOf(n: number, word: string, isLowerBound = false): string {
   return plural(n, word).replace(" ", isLowerBound ? "+ " : " ");
 }
 
 /** Counts what an action would change. */
 export async function extentOf(action: Bulk, selection: Selection, how: Counted = {}, signal?: AbortSignal): Promise<Extent> {
-  const counted = await call("OperationService/Count", { action, selection, ...how }, signal);
+  const counted = await call("OperationService/Count", { ...apiActionOf(action), selection, ...how }, signal);
   const [jobs, workflows] = [Number(counted.jobs ?? 0), Number(counted.workflows ?? 0)];
   const countText = (n: number, word: string): string => amountOf(n, word, counted.more);
   const deletes = action === "ACTION_DELETE";
@@ -198,10 +222,11 @@ export async function startBulk(action: Bulk, chosen: Selection, settings: BulkS
     if (chosen.filter?.tag && (deletes || action === "ACTION_CANCEL")) selection.taggedWorkflows = true;
     const fromCall = action === "ACTION_RETRY_FROM" ? settings.call || (await askForCall(selection.filter?.at)) : undefined;
     if (fromCall === "") return false;
-    const isRepair = canOmit(action) || fromCall !== undefined;
+    const isRepair = canOmit(action) || action === "SKIP" || action === "ACTION_RERUN" || fromCall !== undefined;
     const how = (options: Options, despite: string[]): Counted => ({
       ...(fromCall ? { fromCall } : {}), recommended: recommended ?? false, despite,
       includeOmitted: options.includeOmitted ?? repeats?.includeOmitted ?? false, downstream: options.downstream ?? false, force: options.force ?? false,
+      only: options.only ?? false, unstarted: options.unstarted ?? false,
     });
     const count = cachedExtents(action, selection);
     const extent = await count(how({}, repeats?.despite ?? []));
@@ -213,7 +238,7 @@ export async function startBulk(action: Bulk, chosen: Selection, settings: BulkS
     };
     if (jobs + tagged + spared + refusedRuns === 0 && !(await hasOmittedJobs())) {
       const why = notes.join(" ") || w.nothing;
-      toast(`There is nothing to ${w.flows ? "do" : w.verb.toLowerCase()} among these jobs${why ? `: ${why}` : ""}`, "error");
+      toast(`There is nothing to ${w.flows ? "do" : action === "SKIP" ? "skip" : w.verb.toLowerCase()} among these jobs${why ? `: ${why}` : ""}`, "error");
       return false;
     }
     const flows = w.flows || findsFlows(selection.filter);
@@ -221,7 +246,7 @@ export async function startBulk(action: Bulk, chosen: Selection, settings: BulkS
       const title = fromCall ? `Run ${amount} again from "${fromCall}"` : `${w.does ?? w.verb} ${amount}${w.after ?? ""}`;
       return { title: `${title}?`, action: fromCall ? "Run again" : title };
     };
-    const withScope = (effect: string): string => `${warning}${selection.all ? "No filter is set: these are all jobs. " : ""}${effect}`;
+    const withScope = (effect: string): string => `${warning}${scopeText(selection)}${effect}`;
     const answer = await confirm({
       ...wording(text),
       ...(isRepair ? { wording: (plan: Plan) => wording(amountOf(Number(plan.jobs), flows ? "flow" : "job", plan.more)) } : {}),
@@ -236,20 +261,31 @@ export async function startBulk(action: Bulk, chosen: Selection, settings: BulkS
       plan: async (options, signal, despite) => planOfExtent(await count(how(options, despite), signal)),
     });
     if (!answer) return false;
-    const id = uuidv7(thisInstant());
-    await callWithId("OperationService/Start", {
-      id, action, selection, note: answer.note, ...how(answer.options, answer.despite),
+    const id = await startOperation({
+      ...apiActionOf(action), selection, note: answer.note, ...how(answer.options, answer.despite),
       ...(answer.options.first ? { tryFirst: JOBS_TRIED_FIRST } : {}),
       ...(answer.inputs.signal ? { signal: answer.inputs.signal, valueJson: answer.inputs.value ?? "" } : {}),
     });
     const confirmed = isRepair ? await count(how(answer.options, answer.despite)).catch(() => extent) : extent;
     void tellOutcome(id, `${w.verb}: ${confirmed.text}${spared > 0 && answer.options.force ? ` and ${spared} more` : ""}`);
-    refresh();
     return true;
   } catch (e) {
     toast(explain(e), "error");
     return false;
   }
+}
+
+/** Starts an operation, and returns its ID. */
+export async function startOperation(request: OperationServiceStartRequest): Promise<string> {
+  const id = uuidv7(thisInstant());
+  await callWithId("OperationService/Start", { ...request, id });
+  refresh();
+  return id;
+}
+
+/** A sentence and a space if a selection has all jobs; otherwise empty. */
+export function scopeText(selection: Selection): string {
+  return selection.all ? "No filter is set: these are all jobs. " : "";
 }
 
 /** Returns an extentOf that counts only once for the same options, because a large count is slow. */
@@ -292,6 +328,7 @@ function messageInputs(signals: string[]): NonNullable<Question["inputs"]> {
 function optionsOf(action: Bulk, { jobs, spared, refusedRuns }: Extent, withScope: (effect: string) => string): Option[] {
   if (action === "ACTION_CANCEL") return [{ ...forceOption, text: withScope(forceOption.text), label: forceOption.label + (spared > 0 ? ` (${plural(spared, "job")} more)` : "") }];
   if (action === "ACTION_DISMISS") return [{ name: "includeOmitted", label: "Include producers, although their batches then lack jobs" }];
+  if (action === "ACTION_RERUN") return rerunOptions.map((o) => (o.name === "only" ? { ...o, label: "Only these items: repeat nothing outside their batches", text: withScope(RERUN_TEXT) } : o));
   if (action !== "ACTION_RETRY") return [];
   return [
     ...(jobs + refusedRuns > JOBS_TRIED_FIRST ? [{ name: "first", label: "Retry ten first, and the rest only if those succeed", or: "downstream" }] : []),
@@ -304,7 +341,7 @@ function optionsOf(action: Bulk, { jobs, spared, refusedRuns }: Extent, withScop
 const [MAX_OUTCOME_POLLS, OUTCOME_POLL_MS] = [20, 400];
 
 /** Says that an operation is under way and, if it ends soon, what it has done. */
-async function tellOutcome(id: string, asked: string): Promise<void> {
+export async function tellOutcome(id: string, asked: string): Promise<void> {
   const link = { href: href(`/operations/${id}`), text: "Show progress" };
   toast(`${asked}. The operation is in progress.`, "done", link);
   for (let poll = 0; poll < MAX_OUTCOME_POLLS; poll++) {

@@ -46,7 +46,8 @@ export { JobSummary, ErrorOrWorker, harmlessClass, InBatch, isFlow, jobColumns, 
 export { useKeys } from "./keyboard.ts";
 export { health, missingWorkflowId, refresh, totals, useView, workflowLive } from "./live.ts";
 export { useLoad } from "./load.ts";
-export { extentDespiteAll, isDangerous, progressOf, startBulk, verb } from "./operations.ts";
+export { destinationText } from "./move.ts";
+export { bulkOf, extentDespiteAll, isDangerous, progressOf, startBulk, verb } from "./operations.ts";
 export { FailedWaiters, TargetFact, targetHref, TargetLink, targetRun, useWaiters, Waiters, waitersTitle } from "./otherruns.tsx";
 export { Incomplete } from "./incomplete.tsx";
 export { needsExplanation, reasonsTitle, shownReasons } from "./reasons.ts";

@@ -15,7 +15,7 @@ export interface Target {
   /** Failed with edges that wait for a decision. */
   held?: boolean;
   /** Of a flow: whether it is stuck, and its mark. Of any job: whether its failure is settled. */
-  trouble?: (Troubled & Pick<Job, "handled" | "resolved" | "replaced" | "obsolete" | "argsJson" | "queue" | "kind">) | undefined;
+  trouble?: (Troubled & Pick<Job, "handled" | "resolved" | "replaced" | "obsolete" | "argsJson" | "queue" | "kind" | "producer">) | undefined;
   /** Of a job: it is a node of a graph, and was not submitted alone. */
   inGraph?: boolean;
   /** Of a run. */
@@ -33,6 +33,8 @@ export interface GroupTarget extends Target {
   isStopping?: boolean;
   /** The run was cancelled by force. */
   isForced?: boolean;
+  /** The batch has the jobs of one item, such as a customer. */
+  isItem?: boolean;
   /** A repair has skipped it. */
   isObsolete?: boolean;
 }

@@ -32,8 +32,8 @@ export function ActionBar({ actions, label = "Actions", small }: { actions: Acti
   const best = actionFor(steps.at(-1), actions);
   const offered = actions.filter((a) => !a.isRepair || a === best);
   const plain = offered.filter((a) => !a.isSecondary);
-  // An unfinished run that needs no repair keeps the buttons that it had before its first failure.
-  const counted = !subject?.hasEnded && actions.some((a) => a.command === "retry") ? plain : offered;
+  // Secondary actions do not hide the buttons of unfinished work, such as Pause and Cancel.
+  const counted = subject && !subject.hasEnded ? plain : offered;
   const shown = best ? [best] : counted.length > MAX_PLAIN_BUTTONS && actions.some((a) => a.effect) ? [] : plain;
   const others = offered.filter((a) => !shown.includes(a));
   const size = small ? "small" : "";

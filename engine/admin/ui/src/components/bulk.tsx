@@ -1,6 +1,7 @@
 import type { JSX } from "preact";
 import { useKeys } from "../keyboard.ts";
 import { number, plural } from "../format.ts";
+import { startMove } from "../move.ts";
 import { bulkFor, canOmit, findsFlows, isDangerous, startBulk, verb, type Bulk } from "../operations.ts";
 import { isOperator } from "../access.ts";
 import type { JobFilter, Selection, State } from "../gen/api.ts";
@@ -68,6 +69,7 @@ export function BulkBar({ ticks, list, filter, states }: Props): JSX.Element | n
   // One click ticks a whole page, so a repair omits the same jobs from ticked rows as from a search.
   const foundInStates = filter?.states?.length ? filter.states : UNSUCCESSFUL;
   const selectionFor = (a: Bulk): Selection => ("ids" in selection && canOmit(a) ? { ...selection, foundInStates } : selection);
+  const start = (a: Bulk): Promise<boolean> => (a === "ACTION_MOVE" ? startMove(selection) : startBulk(a, selectionFor(a)));
   const more = list.next !== "" || param("page") !== "";
   return (
     <div class="bulk" role="region" aria-label="Selected jobs">
@@ -80,7 +82,7 @@ export function BulkBar({ ticks, list, filter, states }: Props): JSX.Element | n
         {bulkFor(states, findsFlows(filter)).map((a) => (
           <button
             key={a} type="button" class={isDangerous(a) ? "small danger" : "small"}
-            onClick={() => void startBulk(a, selectionFor(a)).then((started) => started && clear())}
+            onClick={() => void start(a).then((started) => started && clear())}
           >{verb(a)}</button>
         ))}
         <button type="button" class="small quiet" onClick={clear}>Clear selection</button>

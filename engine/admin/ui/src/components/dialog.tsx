@@ -6,7 +6,7 @@ import type { Plan } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { confirmationOf } from "../plan.ts";
 import { Despite } from "./despite.tsx";
-import { Field } from "./field.tsx";
+import { Field, useSettled } from "./field.tsx";
 import { PlanNotes } from "./plannotes.tsx";
 import { toast } from "./toast.tsx";
 
@@ -29,7 +29,7 @@ export interface Question {
   /** The ID of the run whose jobs would run again. Its graph previews the plan, and the button states the number of jobs. */
   repairs?: string;
   /** Asks the engine what would happen with these options. Its notes are shown, and what it would refuse cannot be confirmed. */
-  plan?: (options: Options, signal: AbortSignal, despite: string[]) => Promise<ShownPlan>;
+  plan?: (options: Options, signal: AbortSignal, despite: string[], inputs: Answer["inputs"]) => Promise<ShownPlan>;
   /** Replaces the title and the action, if they have a count that depends on the plan. */
   wording?: (plan: Plan) => Pick<Question, "title" | "action">;
   /** The names for the field despite that are known before the plan. */
@@ -57,7 +57,7 @@ export interface Option {
 export type Options = Record<string, boolean>;
 
 /** A line that a question asks for. */
-interface Input {
+export interface Input {
   name: string;
   label: string;
   value?: string;
@@ -66,6 +66,11 @@ interface Input {
   isCode?: boolean;
   /** Values to choose from. Others may be typed. */
   offers?: string[];
+  /** The only possible values, each with its label. */
+  choices?: [value: string, label: string][];
+  hint?: string;
+  /** The plan depends on it. */
+  isPlanned?: boolean;
   /** Says what is wrong with a value. */
   fault?: (text: string) => string | undefined;
 }
@@ -119,8 +124,10 @@ function Ask({ question, isDocked }: { question: Question; isDocked: boolean }):
   const areInputsValid = (question.inputs ?? []).every((i) => (inputs[i.name] || !i.required) && !i.fault?.(inputs[i.name]!));
   const [nameTicks, setNameTicks] = useState<ReadonlyMap<string, boolean>>(new Map());
   const isAccepted = (name: string): boolean => nameTicks.get(name) ?? question.isNameTicked?.(name) ?? true;
-  const planned = useLoad(question.plan ? JSON.stringify([options, ...nameTicks]) : "", (signal) => {
-    return planDespite((despite) => question.plan!(options, signal, despite), question.despite ?? [], isAccepted);
+  const plannedInputs = JSON.stringify(Object.fromEntries((question.inputs ?? []).filter((i) => i.isPlanned).map((i) => [i.name, inputs[i.name]])));
+  const settledInputs = useSettled(plannedInputs);
+  const planned = useLoad(question.plan ? JSON.stringify([options, settledInputs, ...nameTicks]) : "", (signal) => {
+    return planDespite((despite) => question.plan!(options, signal, despite, JSON.parse(settledInputs)), question.despite ?? [], isAccepted);
   });
   const plan = planned.error ? {} : planned.data ?? {};
   const names = planned.data?.despite ?? question.despite ?? [];
@@ -129,12 +136,12 @@ function Ask({ question, isDocked }: { question: Question; isDocked: boolean }):
   const { title, text, action } = { ...question, ...(planned.data && question.wording?.(planned.data)), ...question.options?.find((o) => options[o.name]) };
   const isRisky = question.danger || options.downstream || plan.repeats || plan.inDoubt || despite.length > 0;
   // The button waits for the plan of the options as they are, so that nobody confirms what they have not been told.
-  const isWaitingForPlan = question.plan !== undefined && !planned.error && (planned.data === undefined || planned.stale);
-  const canConfirm = areInputsValid && !isWaitingForPlan && !plan.refused && (!question.typed || typed.replace(/[\s,.]/g, "") === question.typed);
+  const isWaitingForPlan = settledInputs !== plannedInputs || (question.plan !== undefined && !planned.error && (planned.data === undefined || planned.stale));
+  const canConfirm = areInputsValid && !isWaitingForPlan && !plan.refused && !plan.isIncomplete && (!question.typed || typed.replace(/[\s,.]/g, "") === question.typed);
   const counted = question.repairs && confirmationOf(plan, question.danger || options.downstream);
   const submit = async (): Promise<void> => {
     // More jobs may have succeeded since the plan was made.
-    const latest = question.repairs ? await question.plan?.(options, new AbortController().signal, despite).catch(() => plan) : plan;
+    const latest = question.repairs ? await question.plan?.(options, new AbortController().signal, despite, inputs).catch(() => plan) : plan;
     if (openQuestion.peek()?.question !== question) return;
     if (Number(latest?.repeats ?? 0) <= Number(plan.repeats ?? 0)) return answerQuestion({ note: note.trim(), field: field.trim(), inputs, options, despite });
     toast("More jobs would now be repeated; confirm again", "error");
@@ -154,10 +161,8 @@ function Ask({ question, isDocked }: { question: Question; isDocked: boolean }):
           </label>
         ) : null}
         {question.inputs?.map((i, place) => (
-          <Field key={i.name} label={i.label} fault={i.fault?.(inputs[i.name]!)} hint={i.offers?.length ? `For example: ${i.offers.slice(0, 8).join(", ")}` : undefined}>
-            {i.isCode
-              ? <textarea name={i.name} class="mono" rows={Math.min(Math.max(inputs[i.name]!.split("\n").length, 2), 10)} value={inputs[i.name]} spellcheck={false} onInput={(e) => setInputs({ ...inputs, [i.name]: e.currentTarget.value })} />
-              : <input name={i.name} list={`offers-${i.name}`} value={inputs[i.name]} autocomplete="off" autoFocus={place === 0} onInput={(e) => setInputs({ ...inputs, [i.name]: e.currentTarget.value })} />}
+          <Field key={i.name} label={i.label} fault={i.fault?.(inputs[i.name]!)} hint={i.offers?.length ? `For example: ${i.offers.slice(0, 8).join(", ")}` : i.hint}>
+            {controlOf(i, inputs[i.name]!, place === 0, (value) => setInputs({ ...inputs, [i.name]: value }))}
           </Field>
         ))}
         {question.inputs?.map((i) => <datalist key={i.name} id={`offers-${i.name}`}>{i.offers?.map((offer) => <option key={offer} value={offer} />)}</datalist>)}
@@ -187,6 +192,14 @@ function Ask({ question, isDocked }: { question: Question; isDocked: boolean }):
       </form>
     </Dialog>
   );
+}
+
+function controlOf({ name, isCode, choices }: Input, value: string, isFirst: boolean, set: (value: string) => void): JSX.Element {
+  const read = (e: { currentTarget: { value: string } }): void => set(e.currentTarget.value);
+  const common = { name, value, [choices ? "onChange" : "onInput"]: read };
+  if (isCode) return <textarea {...common} class="mono" rows={Math.min(Math.max(value.split("\n").length, 2), 10)} spellcheck={false} />;
+  if (choices) return <select {...common} autoFocus={isFirst}>{choices.map(([choice, label]) => <option key={choice} value={choice}>{label}</option>)}</select>;
+  return <input {...common} list={`offers-${name}`} autocomplete="off" autocapitalize="off" autoFocus={isFirst} />;
 }
 
 /** A window over the page that keeps the focus until it is closed. A docked one leaves the page usable. */

@@ -1,5 +1,5 @@
 import type { JSX } from "preact";
-import { dismissalOf, historyOf, describeDeed, type Stretch } from "../attempts.ts";
+import { dismissalOf, historyOf, describeDeed, skipOf, type Stretch } from "../attempts.ts";
 import { now } from "../clock.ts";
 import { deedOf, noteOf } from "../deeds.ts";
 import { clock, dateTime, duration } from "../format.ts";
@@ -11,12 +11,13 @@ import { Drawing, Icon } from "./icon.tsx";
 import { StateIcon } from "./state.tsx";
 import { Ago } from "./time.tsx";
 
-/** That a job was left out, or who dismissed it, when and why, in place of how long it ran. */
+/** That a job was left out, or who dismissed or skipped it, when and why, in place of how long it ran. */
 export function Dismissal({ job }: { job: Job }): JSX.Element | null {
   if (job.leftOut) return <p class="dismissal">Left out: this job is permanently excluded.</p>;
-  if (!job.dismissed) return null;
-  const e = dismissalOf(job);
-  return <p class="dismissal">Counted as succeeded{e?.author ? <> by <b>{e.author}</b></> : null}, <Ago at={job.finishedAt} />{e && noteOf(e) ? <>: {noteOf(e)}</> : null}</p>;
+  const skip = skipOf(job);
+  if (!job.dismissed && !skip) return null;
+  const e = skip ?? dismissalOf(job);
+  return <p class="dismissal">{skip ? "Skipped" : "Counted as succeeded"}{e?.author ? <> by <b>{e.author}</b></> : null}, <Ago at={job.finishedAt} />{e && noteOf(e) ? <>: {noteOf(e)}</> : null}</p>;
 }
 
 /** A job's life: each wait and each attempt with its length, as a strip and in words, and what people did to it. */

@@ -9,7 +9,7 @@ import { number } from "../format.ts";
 import type { Operation } from "../gen/api.ts";
 import { useList } from "../page.ts";
 import { href, param } from "../router.ts";
-import { progressOf, verb } from "../operations.ts";
+import { bulkOf, progressOf, verb } from "../operations.ts";
 import { call } from "../rpc.ts";
 import { OperationBar } from "./bar.tsx";
 import { OperationPage } from "./operation.tsx";
@@ -35,14 +35,14 @@ function OperationsPage(): JSX.Element {
         {() => (list.rows.length === 0 && !list.next ? (
           <div class="panel empty">
             <h2>{running ? "No operation is running" : "No operations yet"}</h2>
-            <p>An operation applies one action to many jobs. Select rows under <a href={href("/jobs")}>Jobs</a>, or all jobs that match a filter, and retry, cancel, run or delete them, or count them as succeeded. An operation works in chunks and can be stopped. Its record stays here.</p>
+            <p>An operation applies one action to many jobs. Select rows under <a href={href("/jobs")}>Jobs</a>, or all jobs that match a filter, and choose an action such as Retry, Move or Cancel. An operation works in chunks and can be stopped. Its record stays here.</p>
           </div>
         ) : (
           <div class="panel">
             <Table
               label="Bulk actions" rows={list.rows} id={(o) => o.id ?? ""} link={(o) => href(`/operations/${o.id}`)}
               columns={[
-                { head: "Action", class: "bare", cell: (o) => <b>{verb(o.action)}</b> },
+                { head: "Action", class: "bare", cell: (o) => <b>{verb(bulkOf(o))}</b> },
                 { head: "State", class: "bare", cell: progressOf },
                 { head: "Done", class: "num", cell: (o) => `${number(o.done ?? 0)} of ${number(o.total ?? 0)}${o.more ? "+" : ""}` },
                 { head: "-Progress", class: "bare whole wide", cell: (o) => <OperationBar of={o} /> },

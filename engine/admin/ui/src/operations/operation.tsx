@@ -8,30 +8,31 @@ import { Loading } from "../components/notice.tsx";
 import { At, Took } from "../components/time.tsx";
 import { tokensOf, writeTokens } from "../filter.ts";
 import { capital, number, plural } from "../format.ts";
-import type { Action, Operation, Selection } from "../gen/api.ts";
+import type { Operation, Selection } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
-import { progressOf, startBulk, verb } from "../operations.ts";
+import { destinationText } from "../move.ts";
+import { bulkOf, progressOf, startBulk, verb, type Bulk } from "../operations.ts";
 import { href } from "../router.ts";
 import { call } from "../rpc.ts";
 import { stateName } from "../state.ts";
 import { OperationBar } from "./bar.tsx";
 
 /** What stands between the verb of an action and its jobs. */
-const joints: Partial<Record<Action, string>> = { ACTION_DISMISS_MARK: " of", ACTION_POST: " to", ACTION_RETRY_FROM: ":" };
+const joints: Partial<Record<Bulk, string>> = { SKIP: ":", ACTION_DISMISS_MARK: " of", ACTION_POST: " to", ACTION_RETRY_FROM: ":" };
 
 export function OperationPage({ id }: { id: string }): JSX.Element {
   const read = useLoad(`operation ${id}`, async (signal) => (await call("OperationService/Get", { id }, signal)).operation ?? {}, 1000);
   return (
     <Loading of={read}>
       {(o) => {
-        const progress = progressOf(o);
+        const [action, progress] = [bulkOf(o), progressOf(o)];
         const stop = (): void => void confirm({ title: "Stop this operation?", text: "It stops after the current chunk. Changes that it already made are not reverted.", action: "Stop", danger: true })
           .then((a) => a && perform(() => call("OperationService/Stop", { id }), () => "The operation is stopping"));
         return (
           <>
-            <nav aria-label="Breadcrumbs"><ol class="crumbs"><li><a href={href("/operations")}>Bulk actions</a></li><li>{verb(o.action)}</li></ol></nav>
+            <nav aria-label="Breadcrumbs"><ol class="crumbs"><li><a href={href("/operations")}>Bulk actions</a></li><li>{verb(action)}</li></ol></nav>
             <div class="heading">
-              <h1>{verb(o.action)}{joints[o.action ?? "ACTION_UNSPECIFIED"]} {plural(Number(o.total ?? 0), "job")}{o.more ? " or more" : ""}</h1>
+              <h1>{verb(action)}{joints[action]} {plural(Number(o.total ?? 0), "job")}{o.more ? " or more" : ""}</h1>
               <span class={progress === "running" ? "tag" : progress === "done" ? "tag" : "tag warn"}>{progress}</span>
               {isOperator.value && progress === "running" ? <div class="aside"><button type="button" class="danger" onClick={stop}>Stop</button></div> : null}
             </div>
@@ -41,7 +42,7 @@ export function OperationPage({ id }: { id: string }): JSX.Element {
                 <dl class="facts">
                   <dt>Processed</dt><dd class="num">{number(o.done ?? 0)} of {number(o.total ?? 0)}{o.more ? "+" : ""}</dd>
                   <dt>Changed</dt><dd class="num">{number(o.changed ?? 0)}</dd>
-                  <dt>Passed over</dt><dd class="num">{number(o.passedOver ?? 0)} <span class="muted">{o.action === "ACTION_RETRY" || o.action === "ACTION_DISMISS" ? "omitted, refused, " : ""}deleted, or the action no longer applied</span></dd>
+                  <dt>Passed over</dt><dd class="num">{number(o.passedOver ?? 0)} <span class="muted">{o.action === "ACTION_RETRY" || o.action === "ACTION_DISMISS" || o.action === "ACTION_RERUN" ? "omitted, refused, " : ""}deleted, or the action no longer applied</span></dd>
                   <dt>Failed</dt><dd class="num">{number(o.failed ?? 0)}</dd>
                 </dl>
                 {o.trying ? <p>The operation is waiting for the first retried jobs. If none of them fails, it retries the rest.</p> : null}
@@ -61,6 +62,9 @@ export function OperationPage({ id }: { id: string }): JSX.Element {
                   {o.recommended ? <><dt>Recommended repair</dt><dd>It omits tolerated and resolved failures, cancelled work, and emails that may have been delivered.</dd></> : null}
                   {o.skipInDoubt ? <><dt>Skips</dt><dd>Emails that may have been delivered</dd></> : null}
                   {o.includeOmitted ? <><dt>Includes</dt><dd>The jobs that are omitted by default</dd></> : null}
+                  {o.only ? <><dt>Only these items</dt><dd>It repeats nothing outside their batches.</dd></> : null}
+                  {o.unstarted ? <><dt>Omits</dt><dd>Jobs whose dependents have started</dd></> : null}
+                  {o.move ? <><dt>Moves to</dt><dd>{destinationText(o.move)}</dd></> : null}
                   {o.despite?.length ? <><dt>Despite</dt><dd>{o.despite.join(", ")}</dd></> : null}
                   {o.signal ? <><dt>Signal</dt><dd>{o.signal}</dd></> : null}
                   {o.fromCall ? <><dt>From the call</dt><dd>{o.fromCall}</dd></> : null}

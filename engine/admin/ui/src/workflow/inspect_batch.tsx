@@ -39,7 +39,7 @@ export function InspectBatch({ id, node, model }: { id: string; node: number; mo
   const { reasons = [] } = data;
   const actions = batchActions({
     workflowId: id, node, label, state, failed: t.failed + (b.failedProducers ?? 0), cancelled: t.cancelled, open: b.open ?? false, held, isResolved: areResolved(causes),
-    isObsolete: reasons.some((r) => r.code === "obsolete"),
+    isObsolete: reasons.some((r) => r.code === "obsolete"), isItem: !data.nested?.length && (Boolean(b.parent) || shownItem() === node),
   });
   return (
     <>
