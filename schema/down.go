@@ -252,6 +252,12 @@ var obstacles = map[int]obstacle{
 		what:   "the previous release would ignore the hold on the cluster",
 		remedy: `start an engine of this release, pause the queues and schedules that must not run, and run "heddle cluster resume"`,
 	},
+	68: {
+		// The encoded request begins with its ID, and its action follows. The previous release knows the actions up to 8.
+		query:  `SELECT id AS workflow_id FROM operations WHERE finished_at IS NULL AND substr(request, get_byte(request || '\x0000', 1) + 4, 1) > '\x08'`,
+		what:   "bulk moves or reruns are unfinished, and the previous release would take them for retries",
+		remedy: `start an engine of this release, and let them finish or run "heddle operation stop"`,
+	},
 	typedValuesVersion: {
 		query: `SELECT DISTINCT workflow_id::text FROM submissions WHERE ` + mayHaveMark + `
 		        UNION ALL SELECT coalesce(workflow_id::text, 'message ' || number) FROM outbox WHERE delivered_to IS NULL AND ` + mayHaveMark,

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"net/http"
 
@@ -29,32 +30,52 @@ type (
 func newForwarder(local http.Handler, config Config, routing Routing) *forward.Handler {
 	routing.Transport = auditedTransport{cmp.Or(routing.Transport, http.DefaultTransport)}
 	return forward.New(local, forward.Config{
-		Routing:         routing,
-		ServedBy:        func(path string) forward.ServedBy { return methods[path].servedBy },
-		IsRepair:        func(r *http.Request, body []byte) bool { return isRepair(r, body, config.MaxRequest) },
-		MaxRequestBytes: config.MaxRequest,
-		Gate:            config.Gate,
-		WithRetryAfter:  withRetryAfter,
-		Logger:          config.Logger,
+		Routing:           routing,
+		ServedBy:          func(path string) forward.ServedBy { return methods[path].servedBy },
+		CheckForOldLeader: func(r *http.Request, body []byte) error { return checkForOldLeader(r, body, config.MaxRequest) },
+		MaxRequestBytes:   config.MaxRequest,
+		Gate:              config.Gate,
+		WithRetryAfter:    withRetryAfter,
+		Logger:            config.Logger,
 	})
 }
 
-// isRepair reports whether a call retries, dismisses or reruns jobs, singly or in bulk.
-func isRepair(r *http.Request, body []byte, maxBytes int) (isRepair bool) {
+var (
+	errUnsafeLeader = errors.New("the leader runs an earlier release, which lacks the safety checks of retries, dismissals and reruns; finish the upgrade, and then repeat the repair")
+	errCannotMove   = errors.New("the leader runs an earlier release, which cannot move jobs; finish the upgrade, and then repeat the move")
+)
+
+// checkForOldLeader refuses a call that retries, dismisses, reruns or moves jobs, singly or in bulk.
+func checkForOldLeader(r *http.Request, body []byte, maxBytes int) error {
 	switch r.URL.Path {
 	case rpc.WorkflowServiceRetryProcedure, rpc.WorkflowServiceDismissProcedure, rpc.WorkflowServiceRerunProcedure, rpc.JobServiceRetryWithProcedure:
-		return true
+		return errUnsafeLeader
 	case rpc.OperationServiceStartProcedure:
-		// Only a handler can decode the call, which may use any protocol and compression. The leader rejects a malformed one.
-		readAction := func(_ context.Context, req *connect.Request[heddlev1.OperationServiceStartRequest]) (*connect.Response[heddlev1.OperationServiceStartResponse], error) {
-			isRepair = model.IsRepair(req.Msg.GetAction())
-			return connect.NewResponse(&heddlev1.OperationServiceStartResponse{}), nil
+		switch action := decodeCall[heddlev1.OperationServiceStartRequest](r, body, maxBytes).GetAction(); {
+		case action == heddlev1.Action_ACTION_MOVE:
+			return errCannotMove
+		case model.IsRepair(action):
+			return errUnsafeLeader
 		}
-		call := r.Clone(r.Context())
-		call.Body = io.NopCloser(bytes.NewReader(body))
-		connect.NewUnaryHandler(r.URL.Path, readAction, connect.WithReadMaxBytes(maxBytes)).ServeHTTP(discardedResponse{http.Header{}}, call)
+	case rpc.OperationServiceCountProcedure:
+		if decodeCall[heddlev1.OperationServiceCountRequest](r, body, maxBytes).GetAction() == heddlev1.Action_ACTION_MOVE {
+			return errCannotMove
+		}
 	}
-	return isRepair
+	return nil
+}
+
+// decodeCall returns the message of a call, or nil if it is malformed; the leader rejects such a call. Only a handler can
+// decode it, because it may use any protocol and compression.
+func decodeCall[Request any](r *http.Request, body []byte, maxBytes int) (message *Request) {
+	keep := func(_ context.Context, req *connect.Request[Request]) (*connect.Response[heddlev1.OperationServiceStartResponse], error) {
+		message = req.Msg
+		return connect.NewResponse(&heddlev1.OperationServiceStartResponse{}), nil
+	}
+	call := r.Clone(r.Context())
+	call.Body = io.NopCloser(bytes.NewReader(body))
+	connect.NewUnaryHandler(r.URL.Path, keep, connect.WithReadMaxBytes(maxBytes)).ServeHTTP(discardedResponse{http.Header{}}, call)
+	return message
 }
 
 // discardedResponse is an http.ResponseWriter that sends nothing.

@@ -131,8 +131,8 @@ var methods = map[string]methodInfo{
 
 	rpc.OperationServiceAdviseProcedure: {forViewersAndSubmitters, needsLeases, brief, namedRun, byRun}, // the handler checks other runs, and who may plan
 
-	rpc.OperationServiceCountProcedure: {forViewers, needsLeases, brief, liveRun, bySearch},
-	rpc.OperationServicePlanProcedure:  {forViewers, needsLeases, brief, liveRun, byRun}, // it has the scope of the commands that it plans
+	rpc.OperationServiceCountProcedure: {forViewers, preferLeader, brief, liveRun, bySearch}, // only the leader knows the queues of workers
+	rpc.OperationServicePlanProcedure:  {forViewers, needsLeases, brief, liveRun, byRun},     // it has the scope of the commands that it plans
 	rpc.OperationServiceStartProcedure: {forOperators, leaderOnly, brief, liveRun, bySearch},
 	rpc.OperationServiceGetProcedure:   {forViewers, needsLeases, brief, noRun, byHandler},
 	rpc.OperationServiceListProcedure:  {forViewers, needsLeases, brief, noRun, byHandler},

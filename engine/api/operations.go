@@ -44,7 +44,7 @@ func (s *operationService) Count(ctx context.Context, req *connect.Request[heddl
 	if _, err := wire.Node("cancelled_node", req.Msg.GetCancelledNode()); err != nil {
 		return nil, err
 	}
-	if err := checkRetryFields(req.Msg); err != nil {
+	if err := errors.Join(checkRetryFields(req.Msg), checkMove(ctx, req.Msg.GetAction(), req.Msg.GetMove())); err != nil {
 		return nil, err
 	}
 	if err := wire.OptionalText("signal", req.Msg.GetSignal()); err != nil {
@@ -77,7 +77,7 @@ func (s *operationService) Start(ctx context.Context, req *connect.Request[heddl
 	if req.Msg.GetTryFirst() > 0 && (req.Msg.GetAction() != heddlev1.Action_ACTION_RETRY || req.Msg.GetDownstream()) {
 		return nil, wire.Invalid("try_first", "cannot be combined with downstream, because the downstream jobs would run twice; omit one of them")
 	}
-	if err := errors.Join(checkRetryFields(req.Msg), s.checkPostFields(req.Msg)); err != nil {
+	if err := errors.Join(checkRetryFields(req.Msg), s.checkPostFields(req.Msg), checkMove(ctx, req.Msg.GetAction(), req.Msg.GetMove())); err != nil {
 		return nil, err
 	}
 	return respond(s.operations.Start(ctx, req.Msg))

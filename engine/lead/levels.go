@@ -40,7 +40,7 @@ func (l *Leader) awaitLevel(ctx context.Context, level ability.Level) bool {
 
 // RequireLevel returns nil once the database refuses leaders below a level, and waits up to levelTimeout for that. It
 // fails at once if a member is known to be below the level. what names the work in errors.
-// Only stored work that a leader below that level would mishandle needs it, and this release has none.
+// Only stored work that a leader below that level would mishandle needs it.
 func (l *Leader) RequireLevel(ctx context.Context, level ability.Level, what string) error {
 	for until := time.Now().Add(levelTimeout); l.Level() < level; {
 		if err := l.cfg.Abilities.Refresh(ctx); err != nil {

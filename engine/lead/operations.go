@@ -47,6 +47,9 @@ func (o operations) Count(ctx context.Context, req *heddlev1.OperationServiceCou
 		}
 		updating = nil
 	}
+	if req.GetAction() == heddlev1.Action_ACTION_MOVE {
+		return o.leader.countMove(ctx, req)
+	}
 	res, err := o.leader.views.CountOperation(ctx, req, o.leader.planStep)
 	if err == nil && len(updating) > 0 {
 		res.More = true
@@ -73,12 +76,23 @@ func (o operations) Start(ctx context.Context, req *heddlev1.OperationServiceSta
 			return nil, err
 		}
 	}
+	isMove := req.GetAction() == heddlev1.Action_ACTION_MOVE
+	if isMove {
+		if err := o.leader.RequireLevel(ctx, ability.Moves, "moving jobs"); err != nil {
+			return nil, err
+		}
+	}
 	o.leader.drainInbox(ctx)
 	if _, err := o.leader.FollowFilter(ctx, req.GetSelection().GetFilter()); err != nil {
 		return nil, err
 	}
 	if err := o.awaitUpdates(ctx, req); err != nil {
 		return nil, err
+	}
+	if isMove {
+		if err := o.beginMove(ctx, req); err != nil {
+			return nil, err
+		}
 	}
 	id, queued, err := o.leader.store.StartOperation(ctx, req, access.From(ctx).Name, o.leader.views)
 	if err != nil {

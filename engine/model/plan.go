@@ -107,6 +107,8 @@ type Plan struct {
 	StartedRuns *heddlev1.StartedRuns
 	// Queued has the runs that a cancel would release, because they wait for the unique keys of its runs.
 	Queued QueuedRuns
+	// QueueChanges has the jobs that a move would take to another queue.
+	QueueChanges QueueChanges
 	// NotListening counts the flows that would get a message for which they are not waiting.
 	NotListening int64
 	// Unchecked counts the jobs of an operation for which there was no time to work out what would happen.

@@ -23,6 +23,7 @@ var auditActions = map[heddlev1.Action]string{
 	heddlev1.Action_ACTION_RUN_NOW:      "run now",
 	heddlev1.Action_ACTION_DELETE:       "delete",
 	heddlev1.Action_ACTION_POST:         "post",
+	heddlev1.Action_ACTION_MOVE:         "move",
 }
 
 func auditActionOf(op *model.Operation) string {

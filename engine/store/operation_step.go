@@ -92,6 +92,9 @@ func (r *stepResult) changedJobs() []uid.Job {
 // Operate carries out a step and updates the operation's record, in one transaction. Jobs to which the action no longer
 // applies are passed over and counted.
 func (s *Store) Operate(ctx context.Context, reign model.Reign, op *model.Operation, step *OperationStep) (effects model.Effects, err error) {
+	if err := s.addRoutesOfMove(ctx, op.Request.GetMove().GetQueue(), step.Jobs); err != nil {
+		return model.Effects{}, fmt.Errorf("operation %s: %w", op.ID, err)
+	}
 	log := s.NewOperationLog(ctx, op, step.jobsToLock(op))
 	for try := 1; ; try++ {
 		if op.Request.GetAction() == heddlev1.Action_ACTION_DELETE {
@@ -140,6 +143,8 @@ func (cs Commands) operate(ctx context.Context, reign model.Reign, op *model.Ope
 	switch op.Request.GetAction() {
 	case heddlev1.Action_ACTION_RUN_NOW:
 		effects, err = cs.store.makeJobsDue(ctx, tx, graphs, step, &result)
+	case heddlev1.Action_ACTION_MOVE:
+		effects, err = cs.store.moveJobs(ctx, tx, graphs, op.Request.GetMove(), step, &result)
 	case heddlev1.Action_ACTION_DISMISS_MARK:
 		effects, err = dismissMarks(ctx, tx, step, &result)
 	case heddlev1.Action_ACTION_RETRY, heddlev1.Action_ACTION_RETRY_FROM:
@@ -175,6 +180,9 @@ func (s *Store) queueStepRecord(tx *pipelinedTx, op *model.Operation, step *Oper
 	note := op.Request.GetNote()
 	if op.Request.GetAction() == heddlev1.Action_ACTION_RETRY_FROM {
 		note = noteFromCall(op.Request.GetFromCall(), note)
+	}
+	if to := op.Request.GetMove(); to != nil {
+		note = noteOfMove(to, note)
 	}
 	audited := result.audited
 	if len(audited.ids) == 0 {

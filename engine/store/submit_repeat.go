@@ -99,7 +99,7 @@ func (s *Store) compareLone(ctx context.Context, q *db.Queries, lone []*create.P
 		if !ok || !bytes.Equal(args, submittedArgs) {
 			continue
 		}
-		same[p.ID], err = s.fitsRoute(ctx, p, row.Route)
+		same[p.ID], err = s.fitsRoute(ctx, q, p, row.Route)
 		if err != nil {
 			return err
 		}
@@ -108,10 +108,15 @@ func (s *Store) compareLone(ctx context.Context, q *db.Queries, lone []*create.P
 }
 
 // fitsRoute reports whether storedRoute can be the route of an earlier submission of the same lone job. The default queue
-// of its kind may have changed since then.
-func (s *Store) fitsRoute(ctx context.Context, p *create.Plan, storedRoute int32) (bool, error) {
-	if isSame := storedRoute == p.Jobs[0].Route; isSame || !p.QueueFromKind {
-		return isSame, nil
+// of its kind may have changed since then, or somebody may have moved the job.
+func (s *Store) fitsRoute(ctx context.Context, q *db.Queries, p *create.Plan, storedRoute int32) (bool, error) {
+	if storedRoute == p.Jobs[0].Route {
+		return true, nil
+	}
+	if !p.QueueFromKind {
+		if wasMoved, err := q.WasMoved(ctx, p.ID); !wasMoved {
+			return false, err
+		}
 	}
 	stored, err := s.Route(ctx, storedRoute)
 	if err != nil {

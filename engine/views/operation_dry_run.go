@@ -51,6 +51,7 @@ func (v *Views) newDryRun(req *heddlev1.OperationServiceCountRequest, planner Pl
 			SkipInDoubt:    req.GetSkipInDoubt(),
 			IncludeOmitted: req.GetIncludeOmitted(),
 			Despite:        req.GetDespite(),
+			Move:           req.GetMove(),
 		},
 	}
 }

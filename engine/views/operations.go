@@ -126,6 +126,7 @@ func (v *Views) operationOf(ctx context.Context, row *db.Operation) (*heddlev1.O
 		Failed:         row.Failed,
 		Error:          textOrEmpty(row.Error),
 		Force:          req.GetForce(),
+		Move:           req.GetMove(),
 		Signal:         req.GetSignal(),
 		FromCall:       req.GetFromCall(),
 		StopRequested:  row.Stop,

@@ -76,6 +76,13 @@ func (d *Details) addMessage(name string, message protoreflect.Message) {
 		d.addOption(name, m.AsTime().Format(time.RFC3339))
 	case *durationpb.Duration:
 		d.addOption(name, m.AsDuration().String())
+	case *heddlev1.Move:
+		if m.GetQueue() != "" {
+			d.addOption("queue", m.GetQueue())
+		}
+		if m.GetPriority() != 0 {
+			d.addOption("priority", fmt.Sprint(m.GetPriority()))
+		}
 	case *heddlev1.UnreadSelection:
 		d.addFields(message)
 	}

@@ -62,8 +62,8 @@ type Config struct {
 	Routing
 	// ServedBy says which engine answers the method with that path.
 	ServedBy func(path string) ServedBy
-	// IsRepair reports whether a call retries, dismisses or reruns jobs. It must not consume the request.
-	IsRepair func(r *http.Request, body []byte) bool
+	// CheckForOldLeader returns an error if a leader of the previous release would mishandle a call. It must not consume the request.
+	CheckForOldLeader func(r *http.Request, body []byte) error
 	// MaxRequestBytes is the largest message. A larger one is refused here, and not forwarded.
 	MaxRequestBytes int
 	// Gate vouches to the leader for the name and role of the caller. It may be nil.
@@ -81,7 +81,6 @@ var (
 	errLeaderUnreachable = errors.New("this engine cannot reach the leader, which must handle this request; call another engine")
 	errConnectionLost    = errors.New("lost the connection to the leader during the call, which may or may not have taken effect")
 	errLeaderTooOld      = errors.New("the leader runs an earlier release")
-	errUnsafeLeader      = errors.New("the leader runs an earlier release, which lacks the safety checks of retries, dismissals and reruns; finish the upgrade, and then repeat the repair")
 	errLeaderChanged     = errors.New("another node has become the leader")
 )
 
@@ -164,9 +163,11 @@ func (h *Handler) serveByLeader(w http.ResponseWriter, r *http.Request, servedBy
 				}
 				intake.ReleaseMemory(r.Context())
 			}
-			if leader.LacksSafeRepairs && h.config.IsRepair(r, body) {
-				_ = h.errorWriter.Write(w, r, connect.NewError(connect.CodeFailedPrecondition, errUnsafeLeader)) // the caller has gone if this fails
-				return
+			if leader.LacksSafeRepairs {
+				if err := h.config.CheckForOldLeader(r, body); err != nil {
+					_ = h.errorWriter.Write(w, r, connect.NewError(connect.CodeFailedPrecondition, err)) // the caller has gone if this fails
+					return
+				}
 			}
 			if h.tryForward(w, r, body, servedBy, leader) {
 				return

@@ -14,6 +14,9 @@ const (
 	PutResultsSQL    = putResults
 	LockWorkflowsSQL = lockWorkflows
 
+	SetBatchPrioritiesSQL  = setBatchPriorities
+	SetWorkflowPrioritySQL = setWorkflowPriority
+
 	SetJobsSQL        = setJobs
 	EndJobsSQL        = endJobs
 	KeepEndsSQL       = keepEnds

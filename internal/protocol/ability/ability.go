@@ -18,6 +18,8 @@ const (
 	SafeRepairs = 13
 	// TypedValues is the level from which a leader accepts the marks of package typed.
 	TypedValues = 13
+	// Moves is the level from which a leader can move jobs to another queue or priority.
+	Moves = 13
 	// Now is the level of this build.
 	Now = 13
 )
