@@ -39,6 +39,10 @@ SELECT t.workflow_id, t.node FROM tags t
 SELECT w.* FROM tags t CROSS JOIN LATERAL (SELECT * FROM workflows i WHERE i.id = t.workflow_id LIMIT 1) w
  WHERE t.hash = @hash AND t.workflow_id < @id ORDER BY t.workflow_id DESC LIMIT @max_rows;
 
+-- name: TaggedWorkflowsBetween :many
+SELECT w.id, w.next_node, w.headers FROM tags t CROSS JOIN LATERAL (SELECT * FROM workflows i WHERE i.id = t.workflow_id LIMIT 1) w
+ WHERE t.hash = @hash AND t.workflow_id <= @last AND t.workflow_id >= @first ORDER BY t.workflow_id DESC LIMIT @max_rows;
+
 -- name: ReplaceTags :exec
 -- Gives open jobs options with other tags, and changes the index to match. removed and added are arrays of hashes, as text.
 WITH r AS (

@@ -26,7 +26,7 @@ type JobFilter struct {
 	Kind string
 	// Queue, Name, Key and Tenant match the corresponding fields of [JobOptions].
 	Queue, Name, Key, Tenant string
-	// Tag selects jobs that have this tag, and Uses selects jobs that use this resource.
+	// Tag selects jobs that have this tag or whose workflow has it, and Uses selects jobs that use this resource.
 	Tag, Uses string
 	// Unique is the unique key of a job or a flow that was submitted on its own.
 	Unique string

@@ -101,7 +101,8 @@ func (c *Client) retryNotes(ctx context.Context, req *heddlev1.OperationServiceS
 }
 
 // CancelJobs cancels the unfinished jobs that match the filter, as [Run.Cancel] does. It does not select runs that are
-// queued behind a unique key, because they have no jobs yet. The client logs a warning that names them.
+// queued behind a unique key, because they have no jobs yet. The client logs a warning that names them. If the filter has
+// only a Tag or Tenant, it cancels the whole workflows that have it, as well as other matching jobs.
 //
 // The operation runs in the background; use [Operation.Wait] to wait for it and get its counts. The caller needs the
 // operator role. An empty filter returns ErrInvalid, unless its All field is set.

@@ -171,7 +171,7 @@ func (c *change) run(ctx context.Context, args []string) error {
 			if count.GetRefusedRuns() > 0 {
 				return c.refusedRunsError(count.GetRefusedRuns(), count.GetDespite())
 			}
-			return c.reportOperations(nil, nil)
+			return errors.Join(c.reportOperations(nil, nil), c.leftBehindError(count.GetPassedOver()))
 		}
 		if err := c.confirmCount(count); err != nil {
 			return err
@@ -239,7 +239,7 @@ func (c *change) makePlan(ctx context.Context, args []string) (*changePlan, erro
 		return nil, err
 	}
 	if c.isRetry() && len(args) == 1 && strings.HasPrefix(f.GetTag(), series.Tag("")) {
-		// The runs of a series have that tag, but of their jobs only those of the rows.
+		// A search cannot retry the jobs of a cancelled run, so the runs of a series are retried by their IDs.
 		ids, err := runsToRetry(ctx, c.e, f.GetTag())
 		if err != nil {
 			return nil, err
@@ -332,7 +332,7 @@ func (c *change) selectionFor(f *heddlev1.JobFilter) *heddlev1.Selection {
 			f.States = states
 		}
 	}
-	return &heddlev1.Selection{Filter: f, TaggedWorkflows: f.Tag != nil && c.removesWork()}
+	return &heddlev1.Selection{Filter: f}
 }
 
 func (c *change) amountText(count *heddlev1.OperationServiceCountResponse) string {
@@ -344,9 +344,21 @@ func (c *change) amountText(count *heddlev1.OperationServiceCountResponse) strin
 		text += " (" + howMany(count.GetWorkflows(), "whole workflow") + ")"
 	}
 	if count.GetTaggedWorkflows() > 0 {
-		text += ", including " + howMany(count.GetTaggedWorkflows(), "workflow") + " with that tag"
+		text += ", including "
+		if !c.removesWork() {
+			text += "jobs in "
+		}
+		text += howMany(count.GetTaggedWorkflows(), "workflow") + " with that " + c.termOfWorkflows()
 	}
 	return text
+}
+
+// termOfWorkflows returns the search term by which workflows themselves have matched.
+func (c *change) termOfWorkflows() string {
+	if slices.ContainsFunc(c.words, func(word string) bool { return strings.Contains(strings.ToLower(word), "tag:") }) {
+		return "tag"
+	}
+	return "tenant"
 }
 
 // changeOutcome is the result of changing one ID: either a response and a sentence about it, or an error.

@@ -37,7 +37,10 @@ func (c *change) runOperations(ctx context.Context, pl *changePlan) error {
 			break
 		}
 	}
-	return c.reportOperations(all, pl.counted.GetDespite())
+	if err := c.reportOperations(all, pl.counted.GetDespite()); err != nil {
+		return err
+	}
+	return c.checkNothingLeft(ctx, pl, all)
 }
 
 func (c *change) startOperation(ctx context.Context, req *heddlev1.OperationServiceStartRequest) (*heddlev1.Operation, error) {

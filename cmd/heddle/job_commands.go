@@ -80,9 +80,10 @@ cancelled jobs later with "heddle retry".
 A cancelled flow finishes only after its undo functions (compensation) have run. If the flow is
 stuck, the cancellation may have to wait, and the command reports this.
 
-A tag: search also selects the workflows that have the tag. Separate runs that the cancelled work
-started, such as with Detach, are listed but keep running. A run that is queued behind the unique
-key of a cancelled run is also listed, and starts next. To cancel a queued run, pass its full ID.
+A search for only a tag: or tenant: cancels the whole workflows that have it. Separate runs that the
+cancelled work started, such as with Detach, are listed but keep running. A run that is queued
+behind the unique key of a cancelled run is also listed, and starts next. To cancel a queued run,
+pass its full ID.
 
 --force skips cleanup jobs and the undo functions of flows, including flows inside a workflow. For
 example, a payment is then not refunded. The audit log records the forced cancellation, and the
@@ -207,8 +208,8 @@ confirmation.
 A workflow is deleted as a whole, even if only one of its jobs matches. If you pass a flow's ID or
 unique key, or if the search matches the flow's last run, all runs of that flow are deleted.
 
-A tag: search also selects the workflows that have the tag. Separate runs that the deleted work
-started, such as with Detach, are listed but not deleted.`,
+If matching jobs remain because their runs have not finished, the command names those runs and exits
+with 1. Separate runs that the deleted work started, such as with Detach, are listed but not deleted.`,
 		Example:    "heddle delete 01a28975-77c2\nheddle delete kind:http --state succeeded ended:..7d --dry-run",
 		SuggestFor: []string{"rm", "remove", "purge"},
 	})

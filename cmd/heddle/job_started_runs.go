@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -105,4 +106,30 @@ func (c *change) sayHowToInclude(runs []*heddlev1.StartedRun) {
 	if c.action == heddlev1.Action_ACTION_DELETE && slices.ContainsFunc(runs, (*heddlev1.StartedRun).GetOpen) {
 		c.p.say("some of these runs have not finished; cancel those first")
 	}
+}
+
+// checkNothingLeft names the runs that a delete has left behind, and returns an error if there are any. It counts again,
+// because runs may have finished or reopened since the plan.
+func (c *change) checkNothingLeft(ctx context.Context, pl *changePlan, done []*heddlev1.Operation) error {
+	hasSkippedJobs := slices.ContainsFunc(done, func(op *heddlev1.Operation) bool { return op.GetPassedOver() > 0 })
+	if c.action != heddlev1.Action_ACTION_DELETE || (!hasSkippedJobs && pl.counted.GetPassedOver() == 0) {
+		return nil
+	}
+	left, err := c.countSelections(ctx, pl)
+	if err != nil {
+		return err
+	}
+	c.p.say(left.GetNotes()...)
+	if left.GetPassedOver() == 0 && left.GetJobs() > 0 {
+		return errors.New("the deletion is incomplete, because matching work has finished in the meantime; repeat the command")
+	}
+	return c.leftBehindError(left.GetPassedOver())
+}
+
+// leftBehindError returns the error for a delete that skips so many matching jobs, or nil if the change is no such delete.
+func (c *change) leftBehindError(jobs int64) error {
+	if c.action != heddlev1.Action_ACTION_DELETE || jobs == 0 {
+		return nil
+	}
+	return fmt.Errorf("the deletion is incomplete: the runs named above keep %s", howMany(jobs, "matching job"))
 }

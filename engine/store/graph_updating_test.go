@@ -136,7 +136,7 @@ func TestACancellationByTagWaitsForRunsWithoutThatTag(t *testing.T) {
 	t.Parallel()
 	b := newLargeBatch(t)
 	b.retry(6)
-	byTag := &heddlev1.Selection{Filter: &heddlev1.JobFilter{Tag: new("customer/1")}, TaggedWorkflows: true}
+	byTag := &heddlev1.Selection{Filter: &heddlev1.JobFilter{Tag: new("customer/1")}}
 	runs, err := b.s.RunsBeingUpdated(t.Context(), heddlev1.Action_ACTION_CANCEL, byTag)
 	if err != nil || !slices.Contains(runs, b.id) {
 		t.Errorf("the cancellation waits for %v, %v; want %s, whose jobs may have the tag", runs, err, b.id)

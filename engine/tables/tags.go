@@ -16,8 +16,29 @@ const (
 	startedByField = 10
 )
 
+// tenantField is the field in which the column headers of a workflow has its tenant. heddle.v1.JobOptions reserves it.
+const tenantField = 100
+
 // Tags yields the tags in encoded heddle.v1.JobOptions. It decodes nothing else, since every new job comes through here.
 func Tags(opts []byte) iter.Seq[[]byte] { return valuesOfField(opts, tagsField) }
+
+// HasTag reports whether encoded heddle.v1.JobOptions have a tag.
+func HasTag(opts []byte, tag string) bool {
+	for own := range Tags(opts) {
+		if string(own) == tag {
+			return true
+		}
+	}
+	return false
+}
+
+// TenantOf returns the tenant in the column headers of a workflow, or "".
+func TenantOf(headers []byte) string {
+	for tenant := range valuesOfField(headers, tenantField) {
+		return string(tenant)
+	}
+	return ""
+}
 
 // StarterOf returns the run that encoded heddle.v1.JobOptions name as the starter of their own, if they name one.
 func StarterOf(opts []byte) (starter uid.Workflow, found bool) {
@@ -63,6 +84,12 @@ func TagHash(tag []byte, ofWorkflow bool) int64 {
 		return int64(binary.BigEndian.Uint64(sum[8:]))
 	}
 	return int64(binary.BigEndian.Uint64(sum[:]))
+}
+
+// TenantHash returns what stands in the table tags for the workflows of a tenant.
+func TenantHash(tenant string) int64 {
+	sum := sha256.Sum256([]byte(tenant))
+	return int64(binary.BigEndian.Uint64(sum[24:]))
 }
 
 // StarterHash returns what stands in the table tags for the runs that one run has started.

@@ -39,13 +39,14 @@ type jobFilter struct {
 	workflow  *uid.Workflow // nil if jobs of any workflow match
 	node      int32         // the node of the one job that is asked for, or 0
 	batch     int32         // the batch or flow that a job must be a direct member of, or anyBatch
-	name, tag string
+	name      string
 	uniqueKey string // the unique key of a job that was submitted alone
 
 	errorWords    []string // in lower case; the error must contain them all
 	errorGroup    string   // the cause of the error, as tables.ErrorGroup returns it
 	errorPatterns []string // the two conditions above, as patterns for LIKE
 
+	tagFilter
 	partFilter
 	laneFilter
 	argsFilter
@@ -101,7 +102,7 @@ func (v *Views) newJobFilter(ctx context.Context, req *heddlev1.JobServiceListRe
 		takesWaitsInScope: true,
 		batch:             anyBatch,
 		name:              asked.GetName(),
-		tag:               asked.GetTag(),
+		tagFilter:         newTagFilter(asked.GetTag()),
 		uniqueKey:         asked.GetUnique(),
 		errorWords:        strings.Fields(strings.ToLower(asked.GetError())),
 		errorGroup:        asked.GetErrorGroup(),
@@ -449,5 +450,5 @@ func (f *jobFilter) matches(v *Views, r *jobRow) bool {
 		!f.matchesLane(r.Key):
 		return false
 	}
-	return f.tag == "" || slices.Contains(tagsIn(r.Opts), f.tag)
+	return f.matchesTag(r)
 }

@@ -21,7 +21,7 @@ func (v *Views) findByAge(ctx context.Context, f *jobFilter, at paging.Key, size
 		scan := func(bound boundFunc, between func(*db.Queries, *jobFilter) func(context.Context, paging.Key, paging.Key, int) ([]jobRow, error)) error {
 			search := paging.Search[jobRow, paging.Key]{
 				Bound:    f.boundAboveFloor(q, bound),
-				Between:  between(q, f),
+				Between:  withRunTags(q, f, between(q, f)),
 				Keep:     func(r *jobRow) bool { return f.matches(v, r) },
 				Position: rowKey,
 			}

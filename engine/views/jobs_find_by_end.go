@@ -32,7 +32,7 @@ func (v *Views) findByEnd(ctx context.Context, f *jobFilter, token string, size 
 			}
 			search := paging.Search[jobRow, paging.EndKey]{
 				Bound:    unsuccessfulBound(q, f, outcome, floor),
-				Between:  unsuccessfulBetween(q, f, outcome),
+				Between:  withRunTags(q, f, unsuccessfulBetween(q, f, outcome)),
 				Keep:     func(r *jobRow) bool { return f.matches(v, r) },
 				Position: rowEndKey,
 			}

@@ -113,6 +113,9 @@ func (f *jobFilter) readAndPrefilter(ctx context.Context, q *db.Queries, keys []
 	if err == nil {
 		err = f.dropNotCutOff(ctx, q, rows)
 	}
+	if err == nil {
+		err = f.readRunTags(ctx, q, maps.Values(rows))
+	}
 	if err != nil || !f.asksForError() {
 		return rows, err
 	}

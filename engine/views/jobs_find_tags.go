@@ -38,7 +38,57 @@ func (v *Views) findTagged(ctx context.Context, f *jobFilter, token string, size
 	if from.Compare(low) <= 0 || f.isOrderedByEnd() && !indexCoversAll {
 		return nil, nil
 	}
-	rows, err := v.readDB.TaggedJobs(ctx, db.TaggedJobsParams{
+	tagged, err := v.readTagged(ctx, f, from, low)
+	if err != nil {
+		return nil, err
+	}
+	isPartial := tagged.low != low
+	if (f.isOrderedByEnd() && (isPartial || tagged.isLargeRun)) || (tagged.isCommon && f.states.Outcomes == 0) {
+		return nil, nil
+	}
+	var found *foundJobs
+	switch keys := tagged.keys; {
+	case f.isOrderedByEnd():
+		return v.findAmongByEnd(ctx, f, keys, token, size)
+	case tagged.isLargeRun:
+		withinRun := *f
+		withinRun.tag = ""
+		withinRun.floor = tagged.low
+		found, err = v.findByAge(ctx, &withinRun, slices.MinFunc([]paging.Key{from, {ID: tagged.low.ID, Node: maxNode}}, paging.Key.Compare), size)
+	default:
+		found, err = v.findAmong(ctx, f, from, size, func(at paging.Key, n int) []paging.Key {
+			for len(keys) > 0 && keys[0].Compare(at) >= 0 {
+				keys = keys[1:]
+			}
+			return keys[:min(n, len(keys))]
+		})
+	}
+	if err != nil || found.token != "" || (indexCoversAll && !isPartial) {
+		return found, err
+	}
+	found.token = paging.Token(tagged.low)
+	found.searchedBackTo = uid.Time(tagged.low.ID)
+	return found, nil
+}
+
+// maxTaggedRunsPerRead is how many workflows one read of the index of tags returns.
+const maxTaggedRunsPerRead = 500
+
+// taggedRange has the jobs that may match a tag, from some key down to low.
+type taggedRange struct {
+	low  paging.Key
+	keys []paging.Key // newest first
+	// isLargeRun means that the candidates are all jobs of the workflow low.ID. They are too many for keys.
+	isLargeRun bool
+	// isCommon means that the range ends early because the tag has many rows in the index.
+	isCommon bool
+}
+
+// readTagged returns the next jobs below from that have the filter's tag, or whose workflows have it. A large workflow
+// gets a range of its own, because a scan is much faster than reading its jobs by their keys.
+func (v *Views) readTagged(ctx context.Context, f *jobFilter, from, low paging.Key) (taggedRange, error) {
+	tagged := taggedRange{low: low}
+	jobs, err := v.readDB.TaggedJobs(ctx, db.TaggedJobsParams{
 		Hash:          tables.TagHash([]byte(f.tag), false),
 		WorkflowID:    from.ID,
 		Node:          from.Node,
@@ -46,32 +96,47 @@ func (v *Views) findTagged(ctx context.Context, f *jobFilter, token string, size
 		LowNode:       low.Node,
 		MaxRows:       maxKeysPerRead,
 	})
-	tagIsCommon := len(rows) == maxKeysPerRead
-	if err != nil || tagIsCommon && (f.isOrderedByEnd() || f.states.Outcomes == 0) {
-		return nil, err
+	if err != nil {
+		return tagged, err
 	}
-	keys := make([]paging.Key, len(rows))
-	for i, r := range rows {
-		keys[i] = paging.Key{ID: r.WorkflowID, Node: r.Node}
+	for _, job := range jobs {
+		tagged.keys = append(tagged.keys, paging.Key{ID: job.WorkflowID, Node: job.Node})
 	}
-	if f.isOrderedByEnd() {
-		return v.findAmongByEnd(ctx, f, keys, token, size)
+	if len(jobs) == maxKeysPerRead {
+		tagged.low, tagged.isCommon = tagged.keys[len(jobs)-1], true
 	}
-	found, err := v.findAmong(ctx, f, from, size, func(at paging.Key, n int) []paging.Key {
-		for len(keys) > 0 && keys[0].Compare(at) >= 0 {
-			keys = keys[1:]
-		}
-		return keys[:min(n, len(keys))]
+	runs, err := v.readDB.TaggedWorkflowsBetween(ctx, db.TaggedWorkflowsBetweenParams{
+		Hash: tables.TagHash([]byte(f.tag), true), First: tagged.low.ID, Last: from.ID, MaxRows: maxTaggedRunsPerRead,
 	})
-	if err != nil || found.token != "" || indexCoversAll && !tagIsCommon {
-		return found, err
+	if err != nil {
+		return tagged, err
 	}
-	if tagIsCommon {
-		low = paging.Key{ID: rows[len(rows)-1].WorkflowID, Node: rows[len(rows)-1].Node}
+	for i, run := range runs {
+		f.isTaggedRun[run.ID] = tables.HasTag(run.Headers, f.tag)
+		bottom := slices.MaxFunc([]paging.Key{tagged.low, {ID: run.ID}}, paging.Key.Compare)
+		top := slices.MinFunc([]paging.Key{from, {ID: run.ID, Node: run.NextNode}}, paging.Key.Compare)
+		if !f.isTaggedRun[run.ID] {
+			top = bottom // the index only says where to look
+		}
+		if top.Node-bottom.Node > maxKeysPerRead {
+			if !slices.ContainsFunc(tagged.keys, func(k paging.Key) bool { return k.ID != run.ID && k.Compare(top) > 0 }) {
+				return taggedRange{low: slices.MaxFunc([]paging.Key{low, {ID: run.ID}}, paging.Key.Compare), isLargeRun: true}, nil
+			}
+			tagged.low, tagged.isCommon = paging.Key{ID: run.ID, Node: maxNode}, false
+			break
+		}
+		for node := max(bottom.Node, 1); node < top.Node; node++ {
+			tagged.keys = append(tagged.keys, paging.Key{ID: run.ID, Node: node})
+		}
+		if len(tagged.keys)-len(jobs) >= maxKeysPerRead || i == maxTaggedRunsPerRead-1 {
+			tagged.low, tagged.isCommon = bottom, true
+			break
+		}
 	}
-	found.token = paging.Token(low)
-	found.searchedBackTo = uid.Time(low.ID)
-	return found, nil
+	tagged.keys = slices.DeleteFunc(tagged.keys, func(k paging.Key) bool { return k.Compare(tagged.low) < 0 })
+	slices.SortFunc(tagged.keys, func(a, b paging.Key) int { return b.Compare(a) })
+	tagged.keys = slices.Compact(tagged.keys)
+	return tagged, nil
 }
 
 // findAmongByEnd reads the jobs with the given keys, and returns a page of those that match, the one that ended last first.

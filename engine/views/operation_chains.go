@@ -218,6 +218,7 @@ func (v *Views) countOtherRuns(ctx context.Context, sel *heddlev1.Selection, gra
 		jobs := max(graphs[run], 1)
 		counts.jobs -= jobs
 		counts.passedOver += jobs
+		counts.unfinished[run] = true
 		delete(graphs, run)
 	}
 	withChildren, err := v.readDB.EndedWorkflowSizes(ctx, others)

@@ -31,7 +31,8 @@ type operationCounts struct {
 	openMarks  int64 // open marks that a delete would remove
 	more       bool  // the count has stopped early, so the numbers are lower bounds
 
-	taggedWorkflows int64  // workflows that it would take because of their own tag
+	taggedWorkflows int64  // workflows that it would take because of their own tag or tenant
+	unfinished      runSet // the runs that a delete would leave, because they have not ended
 	runs            runSet // the runs of the selected jobs
 	jobsOfGraphs    map[uid.Workflow]int64
 	queued          model.QueuedRuns // the runs that a cancellation would release
@@ -90,7 +91,11 @@ func (v *Views) CountOperation(ctx context.Context, req *heddlev1.OperationServi
 		res.Summary = check.plan.Summary(extent)
 	}
 	if !none && (action == heddlev1.Action_ACTION_CANCEL || action == heddlev1.Action_ACTION_DELETE) {
-		err = v.addStartedRuns(ctx, action, frozen, counts.runs, res)
+		err = v.addStartedRuns(ctx, action, frozen, &counts, res)
+	}
+	if len(counts.unfinished) > 0 {
+		res.PassedOver = max(res.GetPassedOver(), int64(len(counts.unfinished))) // a workflow without jobs counts as one
+		res.Notes = append(res.Notes, noteOfUnfinishedRuns(counts.unfinished))
 	}
 	return res, err
 }
@@ -111,7 +116,7 @@ func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServic
 	action := req.GetAction()
 	until := time.Now().Add(v.thresholds.CountBudget)
 	graphs := map[uid.Workflow]int64{} // the number of selected jobs of each workflow
-	counts := operationCounts{runs: runSet{}, jobsOfGraphs: graphs}
+	counts := operationCounts{runs: runSet{}, unfinished: runSet{}, jobsOfGraphs: graphs}
 	var loneFlows []uid.Workflow
 	add := func(rows []jobRow) error {
 		rows, err := v.withoutSharedRuns(ctx, rows, func(r *jobRow) {
@@ -170,10 +175,14 @@ func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServic
 			return nil
 		}
 	}
-	if sel.GetFilter() == nil {
+	takesWholeWorkflows := selectsWholeWorkflows(action, sel.GetFilter())
+	switch {
+	case sel.GetFilter() == nil:
 		err = v.forEachSelectedByID(ctx, action, sel.GetIds(), addPage)
-	} else {
-		counts.taggedWorkflows, counts.more, err = v.forEachSelectedByFilter(ctx, action, sel, until, addPage)
+	case takesWholeWorkflows:
+		err = v.countWithWholeWorkflows(ctx, action, sel.GetFilter(), until, &counts, addPage)
+	default:
+		counts.more, err = v.forEachMatching(ctx, action, sel.GetFilter(), until, addPage)
 	}
 	if err == nil && len(collected) > 0 {
 		err = add(collected)
@@ -188,6 +197,9 @@ func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServic
 	counts.workflows = int64(len(graphs))
 	if err == nil && action == heddlev1.Action_ACTION_DELETE {
 		err = errors.Join(v.countOpenMarks(ctx, loneFlows, &counts), v.countWholeWorkflows(ctx, graphs, until, &counts))
+	}
+	if tag := sel.GetFilter().GetTag(); err == nil && tag != "" && !takesWholeWorkflows {
+		err = v.countTaggedWorkflows(ctx, tag, &counts)
 	}
 	return counts, err
 }
@@ -270,10 +282,12 @@ func (v *Views) countWholeWorkflows(ctx context.Context, graphs map[uid.Workflow
 		for _, id := range chunk {
 			counts.jobs -= graphs[id]
 			counts.passedOver += graphs[id]
+			counts.unfinished[id] = true
 		}
 		var removed []uid.Workflow
 		for _, w := range sizes {
 			removed = append(removed, w.ID)
+			delete(counts.unfinished, w.ID)
 			counts.passedOver -= graphs[w.ID]
 			counts.jobs += w.Jobs
 			counts.workflows++

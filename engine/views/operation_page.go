@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/model"
@@ -91,19 +92,19 @@ func (v *Views) pageOfSelection(ctx context.Context, op *RunningOperation) (*mod
 	if len(op.Request.GetSelection().GetIds()) > 0 {
 		return v.pageOfIDs(ctx, op)
 	}
-	if op.isAtTaggedWorkflows() {
-		return v.pageOfTaggedWorkflows(ctx, op)
+	if op.isAtWholeWorkflows() {
+		return v.pageOfWholeWorkflows(ctx, op)
 	}
-	token := op.Cursor
-	if token == jobsCursor {
-		token = ""
-	}
-	return v.pageOfFilter(ctx, op, op.Request.GetSelection().GetFilter(), token)
+	return v.pageOfFilter(ctx, op)
 }
 
-// pageOfFilter returns those jobs from a token on that matched a filter when an operation started.
-func (v *Views) pageOfFilter(ctx context.Context, op *RunningOperation, filter *heddlev1.JobFilter, token string) (*model.OperationPage, error) {
-	f, err := v.newOperationFilter(ctx, filter)
+// pageOfFilter returns the next jobs that matched the filter of an operation when it started.
+func (v *Views) pageOfFilter(ctx context.Context, op *RunningOperation) (*model.OperationPage, error) {
+	token := op.Cursor
+	if token == jobsCursor || strings.HasPrefix(token, workflowsCursorPrefix) { // 0.10.0 has a first part for more filters
+		token = ""
+	}
+	f, err := v.newOperationFilter(ctx, op.Request.GetSelection().GetFilter())
 	if err != nil {
 		return nil, err
 	}
@@ -123,6 +124,9 @@ func (v *Views) pageOfFilter(ctx context.Context, op *RunningOperation, filter *
 	}
 	page := &model.OperationPage{Cursor: found.token, Last: found.token == ""}
 	rows, err := v.filterMatchedAtStart(ctx, op, append(withoutRows(found.rows, stopping), stopping...))
+	if err == nil {
+		rows, err = v.withoutCancelledWorkflows(ctx, op, rows)
+	}
 	if err != nil {
 		return nil, err
 	}

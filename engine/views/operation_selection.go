@@ -60,9 +60,6 @@ func (v *Views) Freeze(action heddlev1.Action, sel *heddlev1.Selection) (frozen 
 	if sel.GetWholeFlows() && action != heddlev1.Action_ACTION_DELETE {
 		return nil, false, tables.Invalid("selection.whole_flows is only for a delete operation, since other actions always apply to the current run; omit it")
 	}
-	if err := checkTaggedWorkflows(action, sel); err != nil {
-		return nil, false, err
-	}
 	ids := len(sel.GetIds())
 	filtered := hasConditions(sel.GetFilter())
 	switch {

@@ -160,34 +160,33 @@ func (v *Views) describeStartedRuns(ctx context.Context, firstJobs []jobRow) ([]
 	return runs, nil
 }
 
-// addStartedRuns adds to the count of a cancel or delete the runs that it leaves behind. counted has the runs of the jobs
-// that it has looked at.
+// addStartedRuns adds to the count of a cancel or delete the runs that it leaves behind.
 //
 // A search for a person is about all their runs, whatever the state: an order that has ended may have detached a survey
-// that is due tomorrow. So a cancel also searches the ended runs, and a delete says how many are still open.
-func (v *Views) addStartedRuns(ctx context.Context, action heddlev1.Action, sel *heddlev1.Selection, counted runSet, res *heddlev1.OperationServiceCountResponse) (err error) {
+// that is due tomorrow. So a cancel also searches the ended runs, and a delete adds the open ones to counts.unfinished.
+func (v *Views) addStartedRuns(ctx context.Context, action heddlev1.Action, sel *heddlev1.Selection, counts *operationCounts, res *heddlev1.OperationServiceCountResponse) (err error) {
 	f := sel.GetFilter()
 	mayNamePerson := f != nil && (f.Tag != nil || f.Unique != nil || f.Key != nil || f.Tenant != nil || f.Args != nil) && hasDefaultStates(action, f)
 	isIncomplete := res.GetMore()
 	if mayNamePerson {
-		opposite := proto.CloneOf(sel)
-		opposite.Filter.States = endedStates
+		opposite := proto.CloneOf(f)
+		opposite.States = endedStates
 		if action == heddlev1.Action_ACTION_DELETE {
-			opposite.Filter.States = openStates
+			opposite.States = openStates
 		}
-		others := runSet{}
-		_, more, err := v.forEachSelectedByFilter(ctx, action, opposite, time.Now().Add(startedRunsBudget), others.addRunsOf)
+		more, err := v.forEachMatching(ctx, action, opposite, time.Now().Add(startedRunsBudget), func(rows []jobRow) error {
+			if action == heddlev1.Action_ACTION_DELETE {
+				res.PassedOver += int64(len(rows))
+				_ = counts.unfinished.addRunsOf(rows) // it never fails
+			}
+			return counts.runs.addRunsOf(rows)
+		})
 		if err != nil {
 			return fmt.Errorf("find started runs: %w", err)
 		}
-		if action == heddlev1.Action_ACTION_DELETE && len(others) > 0 {
-			res.Notes = append(res.Notes, fmt.Sprintf("Matching runs that have not finished are not deleted, "+
-				"such as %s. Cancel them, wait until they finish, and delete again.", others.sorted()[0]))
-		}
 		isIncomplete = isIncomplete || more
-		maps.Copy(counted, others)
 	}
-	res.StartedRuns, err = v.StartedRuns(ctx, action, counted.sorted())
+	res.StartedRuns, err = v.StartedRuns(ctx, action, counts.runs.sorted())
 	switch {
 	case len(res.GetStartedRuns().GetRuns()) == 0 && !mayNamePerson:
 		res.StartedRuns = nil // most large operations are about jobs that start nothing

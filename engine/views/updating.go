@@ -54,14 +54,14 @@ func (v *Views) RunsBeingUpdated(ctx context.Context, action heddlev1.Action, se
 	if err != nil {
 		return nil, fmt.Errorf("read the runs that are being updated: %w", err)
 	}
-	if action == heddlev1.Action_ACTION_CANCEL && sel.GetTaggedWorkflows() {
+	if action == heddlev1.Action_ACTION_CANCEL {
 		frozen, _, err := v.Freeze(action, sel)
 		if err != nil {
 			return nil, err
 		}
 		runs = slices.DeleteFunc(runs, func(run uid.Workflow) bool {
 			w, err := v.mainDB.GetWorkflow(ctx, run) // after an error, waiting is the safe choice
-			return err == nil && asksOnlyForTag(action, frozen.GetFilter()) && slices.Contains(tagsIn(w.Headers), sel.GetFilter().GetTag())
+			return err == nil && selectsWholeWorkflows(action, frozen.GetFilter()) && hasTagAndTenant(&w, frozen.GetFilter())
 		})
 	}
 	if len(runs) == 0 || !namesRuns(sel) {

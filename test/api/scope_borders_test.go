@@ -148,7 +148,7 @@ func (m *team) cancelsTaggedWorkflowsInScope(other *team) {
 	unlimited := m.as("legacy")
 	shared := unlimited.submits(isCreated, tagged, m.team, other.team)
 	for _, filter := range []string{`"tag": "carl", "kind": "k"`, `"tag": "carl"`} {
-		m.awaitOperation(m.startOperation(`"action": "ACTION_CANCEL", "selection": {"taggedWorkflows": true, "filter": {%s}}`, filter), `"changed":"2"`)
+		m.awaitOperation(m.startOperation(`"action": "ACTION_CANCEL", "selection": {"filter": {%s}}`, filter), `"changed":"2"`)
 		m.gets("CANCELLED", "JobService/Get", `{"id": "%s/1"}`, own)
 		for _, run := range []string{foreign, shared} {
 			unlimited.gets("AVAILABLE", "JobService/Get", `{"id": "%s/1"}`, run)

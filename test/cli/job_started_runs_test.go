@@ -30,6 +30,7 @@ func TestCancelAndDeleteByTag(t *testing.T) {
 		unsealed.Root = &heddlev1.BatchSpec{Open: true}
 		ids := c.Put(tagged("ada", Job("a", "mail"), taggedToo), unsealed, Lone("mail", "1", &heddlev1.JobOptions{Tags: []string{"ada"}}), tagged("bob", Job("a", "mail")))
 		o.want(run("delete tag:ada --dry-run"), exitDone, "would delete 0 jobs", "Matching runs that have not finished are not deleted")
+		o.want(run("delete tag:ada --yes"), exitRefused, "the deletion is incomplete", ids[0], ids[1], ids[2])
 		o.want(run("cancel tag:ada --dry-run"), exitDone, "would cancel 3 jobs, including 2 workflows with that tag")
 		o.want(run("cancel tag:ada --yes --note erasure"), exitDone, "cancelled 4 jobs") // the empty workflow counts as one
 		for _, id := range ids[:3] {
@@ -42,6 +43,21 @@ func TestCancelAndDeleteByTag(t *testing.T) {
 			o.want(run("show "+id), exitRefused, "not found")
 		}
 		o.want(run("show "+ids[3]), exitDone, "waiting")
+	})
+
+	t.Run("a tag finds the jobs of its workflow, and a deletion names the unfinished run that keeps one", func(t *testing.T) {
+		o.t = t
+		person := Job("a", "invoice")
+		person.GetJob().Options = &heddlev1.JobOptions{Tags: []string{"eve"}}
+		id := c.Put(tagged("shop", person, Job("b", "invoice")))[0]
+		o.want(run("cancel tag:eve --yes"), exitDone, "cancelled 1 job")
+		o.want(run("list tag:shop --state cancelled"), exitDone, "invoice")
+		o.want(run("retry tag:shop --state cancelled --dry-run"), exitDone, "would retry 1 job, including jobs in 1 workflow with that tag")
+		o.want(run("delete tag:eve --dry-run"), exitDone, "would delete 0 jobs", "have not finished are not deleted", id)
+		o.want(run("delete tag:eve"), exitRefused, "keep 1 matching job", id)
+		o.want(run("delete tag:eve --yes"), exitRefused, "keep 1 matching job", id)
+		o.want(run("cancel "+id), exitDone)
+		o.want(run("delete tag:eve --yes"), exitDone, "deleted 2 jobs")
 	})
 
 	t.Run("other words still narrow the search, over several pages", func(t *testing.T) {

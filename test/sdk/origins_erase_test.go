@@ -85,7 +85,7 @@ type eraser struct {
 }
 
 func selectionOf(action heddlev1.Action, filter *heddlev1.JobFilter) *heddlev1.Selection {
-	return &heddlev1.Selection{Filter: filter, TaggedWorkflows: filter.Tag != nil, WholeFlows: action == heddlev1.Action_ACTION_DELETE}
+	return &heddlev1.Selection{Filter: filter, WholeFlows: action == heddlev1.Action_ACTION_DELETE}
 }
 
 func (e *eraser) count(action heddlev1.Action, filter *heddlev1.JobFilter) *heddlev1.OperationServiceCountResponse {

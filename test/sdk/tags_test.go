@@ -81,9 +81,9 @@ func TestTagsAreFoundOnEveryWay(t *testing.T) {
 		{Tags: []string{"api"}, Work: &heddlev1.Submission_Job{Job: &heddlev1.JobSpec{Kind: "other"}}},
 	}}))
 	must(err)
-	rows := 0
+	rows := -2 // the jobs of "open" match by their workflow's tag, and have no rows for it
 	for name, want := range map[string]int{
-		"stream": streamed, "copy": 70, "small": 2, "append": 1, "lone": 1, "unique": 1, "then": 1, "again": 2, "child": 1, "schedule": 1, "inbox": 1, "api": 1, "open": 0,
+		"stream": streamed, "copy": 70, "small": 2, "append": 1, "lone": 1, "unique": 1, "then": 1, "again": 2, "child": 1, "schedule": 1, "inbox": 1, "api": 1, "open": 2,
 	} {
 		res, err := jobs.List(p.ctx, connect.NewRequest(&heddlev1.JobServiceListRequest{Filter: &heddlev1.JobFilter{Tag: &name}, PageSize: 100}))
 		must(err)

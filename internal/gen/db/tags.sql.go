@@ -292,3 +292,46 @@ func (q *Queries) TaggedWorkflows(ctx context.Context, arg TaggedWorkflowsParams
 	}
 	return items, nil
 }
+
+const taggedWorkflowsBetween = `-- name: TaggedWorkflowsBetween :many
+SELECT w.id, w.next_node, w.headers FROM tags t CROSS JOIN LATERAL (SELECT id, created_at, finished_at, next_node, flags, total, succeeded, failed, cancelled, skipped, tolerance_count, tolerance_percent, life, state, outcome, priority, name, unique_key, digest, headers, details FROM workflows i WHERE i.id = t.workflow_id LIMIT 1) w
+ WHERE t.hash = $1 AND t.workflow_id <= $2 AND t.workflow_id >= $3 ORDER BY t.workflow_id DESC LIMIT $4
+`
+
+type TaggedWorkflowsBetweenParams struct {
+	Hash    int64
+	Last    uid.Workflow
+	First   uid.Workflow
+	MaxRows int32
+}
+
+type TaggedWorkflowsBetweenRow struct {
+	ID       uid.Workflow
+	NextNode int32
+	Headers  []byte
+}
+
+func (q *Queries) TaggedWorkflowsBetween(ctx context.Context, arg TaggedWorkflowsBetweenParams) ([]TaggedWorkflowsBetweenRow, error) {
+	rows, err := q.db.Query(ctx, taggedWorkflowsBetween,
+		arg.Hash,
+		arg.Last,
+		arg.First,
+		arg.MaxRows,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []TaggedWorkflowsBetweenRow
+	for rows.Next() {
+		var i TaggedWorkflowsBetweenRow
+		if err := rows.Scan(&i.ID, &i.NextNode, &i.Headers); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}

@@ -3285,7 +3285,7 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"\x03max\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\x03max\x121\n" +
 	"\x06delays\x18\x06 \x03(\v2\x19.google.protobuf.DurationR\x06delays\x12\x1b\n" +
 	"\x06jitter\x18\a \x01(\x01H\x00R\x06jitter\x88\x01\x01B\t\n" +
-	"\a_jitter\"\xc6\x04\n" +
+	"\a_jitter\"\xcc\x04\n" +
 	"\n" +
 	"JobOptions\x12,\n" +
 	"\x05retry\x18\x01 \x01(\v2\x16.heddle.v1.RetryPolicyR\x05retry\x123\n" +
@@ -3304,7 +3304,7 @@ const file_heddle_v1_common_proto_rawDesc = "" +
 	"typed_args\x18\v \x01(\bR\ttypedArgs\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa2\x02\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01J\x04\bd\x10e\"\xa2\x02\n" +
 	"\aJobSpec\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05queue\x18\x02 \x01(\tR\x05queue\x12\x1a\n" +

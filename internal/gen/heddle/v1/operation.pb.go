@@ -182,7 +182,8 @@ type Selection struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Job IDs in the form "<workflow id>/<node>", at most 10,000.
 	Ids []string `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
-	// A filter without conditions is rejected. To select every job, set `all`.
+	// A filter without conditions is rejected. To select every job, set `all`. If its only conditions are `tag` or
+	// `tenant`, ACTION_CANCEL and ACTION_DELETE apply to the whole workflows that have them, and to other matching jobs.
 	Filter *JobFilter `protobuf:"bytes,2,opt,name=filter,proto3" json:"filter,omitempty"`
 	// Selects every job to which the action applies.
 	All bool `protobuf:"varint,3,opt,name=all,proto3" json:"all,omitempty"`
@@ -192,8 +193,7 @@ type Selection struct {
 	// If the filter uses only `unique`, `tag`, `key`, `tenant` or `args`, and the operation finishes without failures,
 	// the engine redacts those search terms from the records of this operation and earlier ones.
 	WholeFlows bool `protobuf:"varint,4,opt,name=whole_flows,json=wholeFlows,proto3" json:"whole_flows,omitempty"`
-	// For ACTION_CANCEL and ACTION_DELETE with filter.tag. If true, a job also matches if its workflow has the tag. If
-	// the filter has no other condition, a cancellation applies to the whole tagged workflow.
+	// Ignored. A leader of 0.10.0 needs it to cancel or delete the workflows that have filter.tag.
 	TaggedWorkflows bool `protobuf:"varint,5,opt,name=tagged_workflows,json=taggedWorkflows,proto3" json:"tagged_workflows,omitempty"`
 	// Set this if you have found `ids` with a search for jobs in these states. The operation then omits the same jobs as
 	// that search would.
@@ -824,9 +824,11 @@ type OperationServiceCountResponse struct {
 	Notes []string `protobuf:"bytes,6,rep,name=notes,proto3" json:"notes,omitempty"`
 	// As in Plan.
 	Repeats int64 `protobuf:"varint,7,opt,name=repeats,proto3" json:"repeats,omitempty"`
-	// The number of matching jobs that the operation would skip, including those in `spared`.
+	// The number of matching jobs that the operation would skip, including those in `spared`. If it is not 0 for
+	// ACTION_DELETE, data will remain, and `notes` names the unfinished runs.
 	PassedOver int64 `protobuf:"varint,8,opt,name=passed_over,json=passedOver,proto3" json:"passed_over,omitempty"`
-	// The number of workflows selected through Selection.tagged_workflows. Their jobs are included in `jobs`.
+	// The number of workflows selected because of their own tag, or as a whole because of their tenant. Their selected jobs
+	// are included in `jobs`.
 	TaggedWorkflows int64 `protobuf:"varint,20,opt,name=tagged_workflows,json=taggedWorkflows,proto3" json:"tagged_workflows,omitempty"`
 	// Set for ACTION_CANCEL and ACTION_DELETE.
 	StartedRuns *StartedRuns `protobuf:"bytes,21,opt,name=started_runs,json=startedRuns,proto3" json:"started_runs,omitempty"`

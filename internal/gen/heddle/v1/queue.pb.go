@@ -801,7 +801,8 @@ type JobFilter struct {
 	Batch *int32 `protobuf:"varint,5,opt,name=batch,proto3,oneof" json:"batch,omitempty"`
 	// Text to search for in the job's final error, ignoring case.
 	Error *string `protobuf:"bytes,6,opt,name=error,proto3,oneof" json:"error,omitempty"`
-	Tag   *string `protobuf:"bytes,7,opt,name=tag,proto3,oneof" json:"tag,omitempty"`
+	// A tag of the job or of its workflow.
+	Tag *string `protobuf:"bytes,7,opt,name=tag,proto3,oneof" json:"tag,omitempty"`
 	// Name of the job.
 	Name *string `protobuf:"bytes,8,opt,name=name,proto3,oneof" json:"name,omitempty"`
 	// Filters by creation time, from `from` (inclusive) to `to` (exclusive). The time is taken from the workflow ID.

@@ -187,9 +187,12 @@ type Submission struct {
 	OnConflict OnConflict           `protobuf:"varint,11,opt,name=on_conflict,json=onConflict,proto3,enum=heddle.v1.OnConflict" json:"on_conflict,omitempty"`
 	// If true, the unique key is released as soon as the run fails or is cancelled, regardless of unique_for.
 	FreeOnFailure bool `protobuf:"varint,12,opt,name=free_on_failure,json=freeOnFailure,proto3" json:"free_on_failure,omitempty"`
-	// Searchable labels for the workflow: at most 50, each of at most 200 bytes. Jobs in a graph do not inherit these
-	// tags, but a standalone job or flow does.
+	// Searchable labels for the workflow: at most 50, each of at most 200 bytes. A search for one of them also finds
+	// the workflow's jobs. A standalone job or flow gets them as its own tags.
 	Tags []string `protobuf:"bytes,14,rep,name=tags,proto3" json:"tags,omitempty"`
+	// The workflow's tenant. Every job and flow without a tenant inherits it, including those that are added later. For a
+	// standalone job or flow, it is only the default of JobSpec.tenant. Rejected until all engines are of 0.11.0 or later.
+	Tenant string `protobuf:"bytes,15,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	// If true, the engine derives the unique key from the job kind and the argument values, which must be plain JSON.
 	// Clients in every language get the same key; see docs/kinds.md. Allowed only for a job or flow. Set `unique` or
 	// `unique_by_args`, not both.
@@ -340,6 +343,13 @@ func (x *Submission) GetTags() []string {
 		return x.Tags
 	}
 	return nil
+}
+
+func (x *Submission) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
 }
 
 func (x *Submission) GetUniqueByArgs() bool {
@@ -6184,7 +6194,7 @@ var File_heddle_v1_workflow_proto protoreflect.FileDescriptor
 
 const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
-	"\x18heddle/v1/workflow.proto\x12\theddle.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18heddle/v1/campaign.proto\x1a\x16heddle/v1/common.proto\x1a\x17heddle/v1/picture.proto\"\x8f\x05\n" +
+	"\x18heddle/v1/workflow.proto\x12\theddle.v1\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\x1a\x18heddle/v1/campaign.proto\x1a\x16heddle/v1/common.proto\x1a\x17heddle/v1/picture.proto\"\xa7\x05\n" +
 	"\n" +
 	"Submission\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
@@ -6203,7 +6213,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\von_conflict\x18\v \x01(\x0e2\x15.heddle.v1.OnConflictR\n" +
 	"onConflict\x12&\n" +
 	"\x0ffree_on_failure\x18\f \x01(\bR\rfreeOnFailure\x12\x12\n" +
-	"\x04tags\x18\x0e \x03(\tR\x04tags\x12$\n" +
+	"\x04tags\x18\x0e \x03(\tR\x04tags\x12\x16\n" +
+	"\x06tenant\x18\x0f \x01(\tR\x06tenant\x12$\n" +
 	"\x0eunique_by_args\x18F \x01(\bR\funiqueByArgs\x1a:\n" +
 	"\fHeadersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

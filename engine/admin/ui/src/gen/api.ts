@@ -976,6 +976,7 @@ export interface JobFilter {
   batch?: number;
   /** Text to search for in the job's final error, ignoring case. */
   error?: string;
+  /** A tag of the job or of its workflow. */
   tag?: string;
   /** Name of the job. */
   name?: string;
@@ -1643,10 +1644,15 @@ export interface Submission {
   /** If true, the unique key is released as soon as the run fails or is cancelled, regardless of unique_for. */
   freeOnFailure?: boolean;
   /**
-   * Searchable labels for the workflow: at most 50, each of at most 200 bytes. Jobs in a graph do not inherit these
-   * tags, but a standalone job or flow does.
+   * Searchable labels for the workflow: at most 50, each of at most 200 bytes. A search for one of them also finds
+   * the workflow's jobs. A standalone job or flow gets them as its own tags.
    */
   tags?: string[];
+  /**
+   * The workflow's tenant. Every job and flow without a tenant inherits it, including those that are added later. For a
+   * standalone job or flow, it is only the default of JobSpec.tenant. Rejected until all engines are of 0.11.0 or later.
+   */
+  tenant?: string;
   /**
    * If true, the engine derives the unique key from the job kind and the argument values, which must be plain JSON.
    * Clients in every language get the same key; see docs/kinds.md. Allowed only for a job or flow. Set `unique` or
@@ -4845,7 +4851,10 @@ export interface Move {
 export interface Selection {
   /** Job IDs in the form "<workflow id>/<node>", at most 10,000. */
   ids?: string[];
-  /** A filter without conditions is rejected. To select every job, set `all`. */
+  /**
+   * A filter without conditions is rejected. To select every job, set `all`. If its only conditions are `tag` or
+   * `tenant`, ACTION_CANCEL and ACTION_DELETE apply to the whole workflows that have them, and to other matching jobs.
+   */
   filter?: JobFilter;
   /** Selects every job to which the action applies. */
   all?: boolean;
@@ -4857,10 +4866,7 @@ export interface Selection {
    * the engine redacts those search terms from the records of this operation and earlier ones.
    */
   wholeFlows?: boolean;
-  /**
-   * For ACTION_CANCEL and ACTION_DELETE with filter.tag. If true, a job also matches if its workflow has the tag. If
-   * the filter has no other condition, a cancellation applies to the whole tagged workflow.
-   */
+  /** Ignored. A leader of 0.10.0 needs it to cancel or delete the workflows that have filter.tag. */
   taggedWorkflows?: boolean;
   /**
    * Set this if you have found `ids` with a search for jobs in these states. The operation then omits the same jobs as
@@ -4987,9 +4993,15 @@ export interface OperationServiceCountResponse {
   notes?: string[];
   /** As in Plan. */
   repeats?: Int64;
-  /** The number of matching jobs that the operation would skip, including those in `spared`. */
+  /**
+   * The number of matching jobs that the operation would skip, including those in `spared`. If it is not 0 for
+   * ACTION_DELETE, data will remain, and `notes` names the unfinished runs.
+   */
   passedOver?: Int64;
-  /** The number of workflows selected through Selection.tagged_workflows. Their jobs are included in `jobs`. */
+  /**
+   * The number of workflows selected because of their own tag, or as a whole because of their tenant. Their selected jobs
+   * are included in `jobs`.
+   */
   taggedWorkflows?: Int64;
   /** Set for ACTION_CANCEL and ACTION_DELETE. */
   startedRuns?: StartedRuns;

@@ -67,7 +67,8 @@ export type Selection = Message<"heddle.v1.Selection"> & {
   ids: string[];
 
   /**
-   * A filter without conditions is rejected. To select every job, set `all`.
+   * A filter without conditions is rejected. To select every job, set `all`. If its only conditions are `tag` or
+   * `tenant`, ACTION_CANCEL and ACTION_DELETE apply to the whole workflows that have them, and to other matching jobs.
    *
    * @generated from field: heddle.v1.JobFilter filter = 2;
    */
@@ -92,8 +93,7 @@ export type Selection = Message<"heddle.v1.Selection"> & {
   wholeFlows: boolean;
 
   /**
-   * For ACTION_CANCEL and ACTION_DELETE with filter.tag. If true, a job also matches if its workflow has the tag. If
-   * the filter has no other condition, a cancellation applies to the whole tagged workflow.
+   * Ignored. A leader of 0.10.0 needs it to cancel or delete the workflows that have filter.tag.
    *
    * @generated from field: bool tagged_workflows = 5;
    */
@@ -498,14 +498,16 @@ export type OperationServiceCountResponse = Message<"heddle.v1.OperationServiceC
   repeats: bigint;
 
   /**
-   * The number of matching jobs that the operation would skip, including those in `spared`.
+   * The number of matching jobs that the operation would skip, including those in `spared`. If it is not 0 for
+   * ACTION_DELETE, data will remain, and `notes` names the unfinished runs.
    *
    * @generated from field: int64 passed_over = 8;
    */
   passedOver: bigint;
 
   /**
-   * The number of workflows selected through Selection.tagged_workflows. Their jobs are included in `jobs`.
+   * The number of workflows selected because of their own tag, or as a whole because of their tenant. Their selected jobs
+   * are included in `jobs`.
    *
    * @generated from field: int64 tagged_workflows = 20;
    */

@@ -414,6 +414,8 @@ export type JobFilter = Message<"heddle.v1.JobFilter"> & {
   error?: string | undefined;
 
   /**
+   * A tag of the job or of its workflow.
+   *
    * @generated from field: optional string tag = 7;
    */
   tag?: string | undefined;
