@@ -66,6 +66,7 @@ type change struct {
 	tryFirst          int32
 	fromCall          string
 	signal, valueJSON string
+	move              *heddlev1.Move // nil unless the change is a move
 	// flags are those of the command itself. isDespiteOffered is set if the user has yet to accept the names in despite.
 	flags            *pflag.FlagSet
 	isDespiteOffered bool
@@ -254,6 +255,9 @@ func (c *change) makePlan(ctx context.Context, args []string) (*changePlan, erro
 
 // planIDs finds all ids before any of them is changed.
 func (c *change) planIDs(ctx context.Context, ids []string) (*changePlan, error) {
+	if c.move != nil {
+		return c.planMoveOfIDs(ctx, ids)
+	}
 	pl := &changePlan{usesOperations: len(c.states) > 0 || len(ids) == 0, nodeOfSelection: map[*heddlev1.Selection]int32{}}
 	seen := map[node]bool{}
 	for _, id := range ids {

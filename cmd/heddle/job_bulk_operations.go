@@ -21,7 +21,7 @@ func (c *change) runOperations(ctx context.Context, pl *changePlan) error {
 		req := &heddlev1.OperationServiceStartRequest{
 			Id: newID(), Action: c.action, Selection: selections[i], Note: c.note, Downstream: c.downstream, Force: c.force, TryFirst: c.tryFirst,
 			FromCall: c.fromCall, Signal: c.signal, ValueJson: c.valueJSON, Recommended: c.recommended, SkipInDoubt: c.skipInDoubt,
-			IncludeOmitted: c.includeOmitted, Despite: c.despite,
+			IncludeOmitted: c.includeOmitted, Despite: c.despite, Move: c.move,
 		}
 		op, err := c.startOperation(ctx, req)
 		if err != nil {
@@ -118,7 +118,7 @@ func (c *change) reportOperations(all []*heddlev1.Operation, missingDespite []st
 		if c.action == heddlev1.Action_ACTION_CANCEL && !c.force {
 			text += " (jobs that were already cancelled, or that do cleanup or compensation; to cancel cleanup and compensation too, add --force)"
 		}
-	} else if changed == 0 && len(faults) == 0 {
+	} else if changed == 0 && len(faults) == 0 && (c.move == nil || len(all) == 0) { // a move may also change an empty batch
 		text = fmt.Sprintf("no matching %s can be %s; nothing was changed", cmp.Or(c.noun, "job"), c.pastTense)
 		defer c.p.sayIfTakenForKind(c.words)
 	}

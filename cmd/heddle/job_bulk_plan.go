@@ -174,7 +174,7 @@ func (c *change) countSelections(ctx context.Context, pl *changePlan) (*heddlev1
 	for _, sel := range pl.selections {
 		req := &heddlev1.OperationServiceCountRequest{
 			Action: c.action, Selection: sel, Force: c.force, Downstream: c.downstream, FromCall: c.fromCall, Signal: c.signal,
-			Recommended: c.recommended, SkipInDoubt: c.skipInDoubt, IncludeOmitted: c.includeOmitted, Despite: c.despite,
+			Recommended: c.recommended, SkipInDoubt: c.skipInDoubt, IncludeOmitted: c.includeOmitted, Despite: c.despite, Move: c.move,
 		}
 		if !pl.usesOperations && c.action == heddlev1.Action_ACTION_CANCEL {
 			req.CancelledNode = pl.nodeOfSelection[sel]
@@ -196,6 +196,7 @@ func (c *change) countSelections(ctx context.Context, pl *changePlan) (*heddlev1
 		sum.InDoubt += n.GetInDoubt()
 		sum.Omitted += n.GetOmitted()
 		sum.RetryWarning = cmp.Or(sum.GetRetryWarning(), n.GetRetryWarning())
+		sum.NoWorker = cmp.Or(sum.GetNoWorker(), n.GetNoWorker())
 		sum.PassedOver += n.GetPassedOver()
 		sum.RefusedRuns += n.GetRefusedRuns()
 		sum.Despite = slices.Compact(slices.Sorted(slices.Values(slices.Concat(sum.GetDespite(), n.GetDespite()))))

@@ -92,15 +92,19 @@ func (p *program) operationListCommand() *cobra.Command {
 			columns: []output.Column{{Title: "id"}, {Title: "action"}, {Title: "state"}, {Title: "changed"}, {Title: "started"}, {Title: "by", Cut: true}, {Title: "note", Spare: true}},
 			tableRow: func(op *heddlev1.Operation) []string {
 				verb, state := verbAndState(op)
+				if to := op.GetMove(); to != nil {
+					verb += " to " + destinationText(to)
+				}
 				changed := when.Number(op.GetChanged()) + " of " + atLeast(op.GetTotal(), op.GetMore())
 				return []string{short(op.GetId()), verb, state, changed, p.agoText(op.GetCreatedAt()), op.GetAuthor(), op.GetNote()}
 			},
-			csvColumns: "id,action,state,total,done,changed,failed,started,ended,by,note,error",
+			csvColumns: "id,action,state,total,done,changed,failed,started,ended,by,note,error,queue,priority",
 			csvRow: func(op *heddlev1.Operation) []string {
 				verb, state := verbAndState(op)
 				return []string{
 					op.GetId(), verb, state, decimal(op.GetTotal()), decimal(op.GetDone()), decimal(op.GetChanged()), decimal(op.GetFailed()),
 					utcText(op.GetCreatedAt()), utcText(op.GetFinishedAt()), op.GetAuthor(), op.GetNote(), op.GetError(),
+					op.GetMove().GetQueue(), priorityText(op.GetMove()),
 				}
 			},
 		}.print(p, all, &heddlev1.OperationServiceListResponse{Operations: all, NextPageToken: nextPageToken})

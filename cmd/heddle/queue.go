@@ -16,8 +16,8 @@ import (
 )
 
 func (p *program) queueCommand() *cobra.Command {
-	noun := &cobra.Command{Use: "queue COMMAND", Short: "list, pause and resume queues", Example: "heddle queue list"}
-	addSubcommands(noun, p.queueListCommand(), p.queuePauseCommand(), p.queueResumeCommand())
+	noun := &cobra.Command{Use: "queue COMMAND", Short: "list, pause and resume queues, and move jobs", Example: "heddle queue list"}
+	addSubcommands(noun, p.queueListCommand(), p.queuePauseCommand(), p.queueResumeCommand(), p.queueMoveCommand())
 	return noun
 }
 
