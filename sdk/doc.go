@@ -166,7 +166,7 @@
 // [Run.GiveUp] resolve failures. [Run.Pause], [Run.Resume], [Run.Cancel] and [Run.Delete] control the run.
 //
 // [Client.Jobs] searches all runs for jobs that match a [JobFilter]. [Client.RetryJobs] and [Client.CancelJobs] retry
-// or cancel the matching jobs in bulk.
+// or cancel the matching jobs in bulk, and [Client.MoveJobs] changes their queue or priority.
 //
 // # Clusters and failover
 //
