@@ -5,7 +5,7 @@ export type Faults = Record<string, string>;
 
 /** Makes a sentence of "is empty", which is shown without the name of its field. */
 function withSubject(problem: string): string {
-  return problem.replace(/^(?=(is|has) )/, "This ");
+  return problem.replace(/^has 0 bytes, .*/, "is empty").replace(/^(?=(is|has) )/, "This ");
 }
 
 /** What the engine says of a request, at the field that it names: "schedule.work.job.kind: is empty". */
@@ -13,20 +13,38 @@ export function faultsOf(message: string): Faults {
   const [, path = "", said = message] = /^(?:schedule\.)?([a-z_]+(?:[.[][\w.[\]]*)?): (.*)$/s.exec(message) ?? [];
   const problem = withSubject(said);
   const field = path.replace(/_([a-z])/g, (_, c: string) => c.toUpperCase());
-  if (field === "work.job.kind") return { kind: problem };
-  if (field === "work.job.argsJson") return { args: problem };
+  const ofJob = /^work\.(?:job|flow)\.(kind|queue|args)(?:Json)?$/.exec(field)?.[1];
+  if (ofJob) return { [ofJob]: problem };
   if (field.startsWith("work.")) return { work: `${field.slice(5)}: ${problem}` };
   return { [field]: problem };
 }
 
 /** The same for a schedule. Only its work is typed as JSON, so a request that cannot be decoded has its fault there. */
 export function faultsOfSchedule(message: string): Faults {
-  return faultsOf(message.replace(/^unmarshal message: .*?\): /, "work: "));
+  return faultsOf(message
+    .replace(/^unmarshal message: .*?\): /, "work: ")
+    .replace(/\S+ is not after start, \S+$/, 'is not later than "Not before"')
+    .replace(/"all" needs the overlap policy.*/, 'This needs "Wait for it to finish" or "Run concurrently" if an earlier run is still going'));
 }
+
+const scheduleLabels: Record<string, string> = {
+  cron: "Cron expression", zone: "Time zone", start: "Not before", end: "Ends at", jitter: "Jitter", overlap: "If an earlier run is still going",
+  missed: "If no engine was running", queue_max: "Occurrences that can wait", start_within: "Start within",
+};
+
+/** A warning about a schedule, with the labels of the form instead of the names of the API's fields. */
+export function warningOfSchedule(warning: string): string {
+  return warning
+    .replace(/^\w+(?=: )/, (field) => scheduleLabels[field] ?? field)
+    .replace(/\b(?:queue_max|start_within)\b|(?<=set )missed\b/g, (field) => `"${scheduleLabels[field]}"`);
+}
+
+const limitLabels: Record<string, string> = { rate: "Starts", per: "In the time of", weight: "Weight" };
 
 /** The same for a limit. */
 export function faultsOfLimit(message: string): Faults {
-  return faultsOf(message.replace(/^limit\./, ""));
+  const labelled = message.replace(/(?<=(?:are|and|the) ")(?:rate|per|weight)(?=")/g, (field) => limitLabels[field]!);
+  return faultsOf(labelled.replace(/^limit\./, ""));
 }
 
 /** The same for a submission. */

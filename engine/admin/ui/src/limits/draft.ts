@@ -2,7 +2,7 @@
 import type { Faults } from "../errtext.ts";
 import { duration, durationMillis, number } from "../format.ts";
 import type { Limit } from "../gen/api.ts";
-import { parseSeconds, spanText } from "../form.ts";
+import { secondsOf, spanText } from "../form.ts";
 
 export interface Draft {
   match: string;
@@ -35,18 +35,17 @@ export function limitOf(d: Draft): { limit: Limit; faults: Faults } {
     return n;
   };
   const weight = Number(d.weight);
-  if (d.weight.trim() && !weight) faults["weight"] = `"${d.weight}" is not a number from 0.01 to 100`;
+  if (d.weight.trim() && !(weight >= 0.01 && weight <= 100)) faults["weight"] = `"${d.weight}" is not a number from 0.01 to 100`;
   const limit: Limit = { match: d.match, running: jobs("running"), rate: jobs("rate"), smooth: d.smooth, weight };
   const per = secondsOf(d.per, "per", faults);
   if (per) limit.per = per;
   return { limit, faults };
 }
 
-/** A duration of the API from what a person writes, undefined for nothing. */
-export function secondsOf(text: string, field: string, faults: Faults): string | undefined {
-  const seconds = parseSeconds(text);
-  if (seconds === undefined || seconds > 1e9) faults[field] = `"${text}" is not a duration such as 90s, 15m or 1h30m`;
-  return seconds ? `${seconds}s` : undefined;
+/** A warning for a name without a prefix, which people often mean as a queue or a kind. */
+export function bareNameWarning(name: string): string | undefined {
+  if (!/^[^/*]+$/.test(name)) return undefined;
+  return `This applies only to jobs that list ${name} in Uses. For a queue or a kind, write queue/${name} or kind/${name}.`;
 }
 
 /** How many jobs: "20", "unlimited". */

@@ -4,11 +4,12 @@ import { Dialog } from "../components/dialog.tsx";
 import { Notice } from "../components/notice.tsx";
 import { toast } from "../components/toast.tsx";
 import { faultsOfLimit, type Faults } from "../errtext.ts";
+import { secondsOf, trimIfEdited } from "../form.ts";
 import type { Limit } from "../gen/api.ts";
 import { refresh } from "../live.ts";
 import { Field } from "../components/field.tsx";
 import { call, explain } from "../rpc.ts";
-import { draftOf, limitOf, secondsOf, type Draft } from "./draft.ts";
+import { bareNameWarning, draftOf, limitOf, type Draft } from "./draft.ts";
 
 /** What a person is asked in a dialog. */
 export type FormRequest =
@@ -29,6 +30,7 @@ function LimitForm({ match, was, close }: { match: string; was: Limit | undefine
     value: d[field], autocomplete: "off", spellcheck: false, onInput: (e: { currentTarget: HTMLInputElement }) => setDraft({ ...d, [field]: e.currentTarget.value }),
   });
   const save = async (): Promise<string> => {
+    if (was && JSON.stringify(d) === JSON.stringify(draftOf(was))) return `The limit ${name} is unchanged`;
     // The call replaces the whole limit, so it must still be the one that was shown.
     const now = (await call("LimitService/List", {})).limits?.find((l) => l.match === name);
     if (now && !was) throw new Error("limit.match: has a limit already; edit that one");
@@ -58,6 +60,7 @@ function LimitForm({ match, was, close }: { match: string; was: Limit | undefine
               <option value="evenly">evenly</option>
             </select>
           </Field>
+          <NameWarning name={name} was={match} />
           <p class="muted">If you leave a field empty, the value of a broader matching limit applies, if there is one.</p>
         </>
       )}
@@ -82,15 +85,17 @@ function CloseForm({ resource, close }: { resource: string; close: () => void })
           <p>No job that uses this resource starts until it reopens. Running jobs finish. After it reopens, concurrency starts at one job and grows by one for each job that finishes.</p>
           {resource ? null : <Field label="Resource" fault={fault("resource")}><input value={text} onInput={(e) => setText(e.currentTarget.value)} autoFocus autocomplete="off" autocapitalize="off" spellcheck={false} /></Field>}
           <Field label="For how long" fault={fault("for")} hint="Such as 30m, up to 31d"><input value={durationText} onInput={(e) => setDurationText(e.currentTarget.value)} autoFocus={!!resource} autocomplete="off" /></Field>
+          <NameWarning name={name} was={resource} />
         </>
       )}
     </FormDialog>
   );
 }
 
-/** A name without the spaces that were typed or pasted around it. One that was there already may have some. */
-function trimIfEdited(text: string, was: string): string {
-  return text === was ? text : text.trim();
+/** Warns of a name that the user has typed. One that the form was opened with is in use. */
+function NameWarning({ name, was }: { name: string; was: string }): JSX.Element | null {
+  const warning = name === was ? undefined : bareNameWarning(name);
+  return warning ? <Notice kind="warn">{warning}</Notice> : null;
 }
 
 interface FormDialog {

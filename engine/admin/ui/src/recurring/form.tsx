@@ -3,13 +3,15 @@ import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { isOperator } from "../access.ts";
 import { toast } from "../components/toast.tsx";
 import { Loading, Notice } from "../components/notice.tsx";
-import { faultsOf, faultsOfSchedule, type Faults } from "../errtext.ts";
+import { TimeInput } from "../components/timeinput.tsx";
+import { Unserved } from "../components/unserved.tsx";
+import { faultsOfSchedule, type Faults } from "../errtext.ts";
 import { useSubject } from "../frame.tsx";
 import type { Missed, Overlap, ScheduleView } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { go, href, param } from "../router.ts";
 import { call, explain, RpcError } from "../rpc.ts";
-import { localZone } from "../zone.ts";
+import { localZone, shownZone } from "../zone.ts";
 import { draftOf, emptyDraft, jobOf, scheduleOf, withJob, type Draft } from "./draft.ts";
 import { scheduleHref } from "./fates.ts";
 import { Field, useSettled } from "../components/field.tsx";
@@ -40,14 +42,15 @@ function Form({ was }: { was?: ScheduleView }): JSX.Element {
   const [d, setDraft] = useState<Draft>(() => (was ? draftOf(was.schedule ?? {}) : emptyDraft(localZone)));
   const [refusals, setRefusals] = useState<Faults>({});
   const [saving, setSaving] = useState(false);
-  const { schedule, faults: own } = scheduleOf(d);
+  const { schedule, faults: own } = scheduleOf(d, was?.schedule);
+  const { name = "", zone } = schedule;
 
   const asked = useSettled(d.cron.trim() ? JSON.stringify({ cron: schedule.cron, zone: schedule.zone, start: schedule.start, end: schedule.end }) : "");
   const preview = useLoad(asked, (signal) => call("ScheduleService/Preview", { schedule: JSON.parse(asked) }, signal));
   // Asked apart from the times, which are shown even while the work cannot be read.
   const whole = useSettled(d.cron.trim() ? JSON.stringify(schedule) : "");
   const checked = useLoad(whole && `warnings ${whole}`, (signal) => call("ScheduleService/Preview", { schedule: JSON.parse(whole), times: 1 }, signal));
-  const faults: Faults = { ...(asked && preview.error ? faultsOf(preview.error.message) : {}), ...refusals, ...own };
+  const faults: Faults = { ...(asked && preview.error ? faultsOfSchedule(preview.error.message) : {}), ...refusals, ...own };
 
   // What was refused gets the focus.
   const form = useRef<HTMLFormElement>(null);
@@ -72,8 +75,8 @@ function Form({ was }: { was?: ScheduleView }): JSX.Element {
     setSaving(true);
     try {
       await call("ScheduleService/Put", { schedule, overwrite: true, version: was ? was.version : "new" });
-      toast(`${was ? "Saved" : "Created"} ${d.name}`);
-      go("/recurring/schedule", { name: d.name });
+      toast(`${was ? "Saved" : "Created"} ${name}`);
+      go("/recurring/schedule", { name });
     } catch (e) {
       const code = e instanceof RpcError ? e.code : "";
       refuse(code in conflictFaults ? conflictFaults[code]! : faultsOfSchedule(explain(e)));
@@ -82,8 +85,9 @@ function Form({ was }: { was?: ScheduleView }): JSX.Element {
     }
   };
 
-  const faultsWithoutField = Object.entries(refusals).filter(([field]) => (field === "name" ? was : !(field in d) && field !== "kind" && field !== "args")).map(([field, text]) => (field ? `${field}: ${text}` : text));
+  const faultsWithoutField = Object.entries(refusals).filter(([field]) => (field === "name" ? was : !(field in d) && !["kind", "queue", "args"].includes(field))).map(([field, text]) => (field ? `${field}: ${text}` : text));
   const zones = useMemo(() => <datalist id="zones">{["UTC", ...Intl.supportedValuesOf("timeZone")].map((z) => <option key={z} value={z} />)}</datalist>, []);
+  const timeHint = `Date and time in ${shownZone(zone)}`;
   const title = was ? `Edit ${d.name}` : "New schedule";
   useSubject(title);
   const head = <><Crumbs name={was ? d.name : title} /><div class="heading"><h1>{title}</h1></div></>;
@@ -100,20 +104,20 @@ function Form({ was }: { was?: ScheduleView }): JSX.Element {
               {was ? null : <Field label="Name" fault={faults["name"]}><input {...text("name")} autoFocus autocomplete="off" maxLength={200} /></Field>}
               <Field label="Cron expression" fault={faults["cron"]} hint="Minute, hour, day, month, weekday; or @daily, @every 90m"><input class="mono" {...text("cron")} placeholder="30 2 * * 1-5" spellcheck={false} autocomplete="off" autocapitalize="off" /></Field>
               <Field label="Time zone" fault={faults["zone"]} hint="UTC if empty"><input {...text("zone")} list="zones" spellcheck={false} autocomplete="off" /></Field>
-              <Field label="Not before" fault={faults["start"]}><input type="datetime-local" step="1" {...text("start")} /></Field>
-              <Field label="Ends at" fault={faults["end"]}><input type="datetime-local" step="1" {...text("end")} /></Field>
+              <Field label="Not before" fault={faults["start"]} hint={timeHint}><TimeInput value={d.start} set={(start) => change({ start })} /></Field>
+              <Field label="Ends at" fault={faults["end"]} hint={timeHint}><TimeInput value={d.end} set={(end) => change({ end })} /></Field>
               <Field label="Jitter" fault={faults["jitter"]} hint="Maximum added delay, such as 5m"><input {...text("jitter")} /></Field>
               {zones}
             </div>
           </section>
-          <WorkFields work={d.work} faults={faults} change={(work) => change({ work })} />
+          <WorkFields work={d.work} isFlow={Boolean(schedule.work?.flow)} faults={faults} change={(work) => change({ work })} />
           <section class="panel" aria-labelledby="trouble">
             <header><h2 id="trouble">If it cannot run in time</h2></header>
             <div class="body fields">
               <Field label="If an earlier run is still going" fault={faults["overlap"]}>
                 <select value={d.overlap} onChange={(e) => change({ overlap: e.currentTarget.value as Overlap })}>{options(overlapWords)}</select>
               </Field>
-              {d.overlap === "OVERLAP_QUEUE" ? <Field label="Occurrences that can wait" fault={faults["queueMax"]} hint={d.missed === "MISSED_ALL" ? "If empty: 1, and all missed occurrences" : "1 if empty"}><input type="number" min="1" max="1000" {...text("queueMax")} /></Field> : null}
+              {d.overlap === "OVERLAP_QUEUE" ? <Field label="Occurrences that can wait" fault={faults["queueMax"]} hint={d.missed === "MISSED_ALL" ? "If empty: 1, and all missed occurrences" : "1 if empty"}><input inputMode="numeric" {...text("queueMax")} /></Field> : null}
               <Field label="If no engine was running" fault={faults["missed"]}>
                 <select value={d.missed} onChange={(e) => change({ missed: e.currentTarget.value as Missed })}>{options(missedWords)}</select>
               </Field>
@@ -128,11 +132,11 @@ function Form({ was }: { was?: ScheduleView }): JSX.Element {
           </div>
         </div>
         <section class="panel preview" aria-labelledby="preview">
-          <header><h2 id="preview">Next occurrences</h2><span class="muted">{d.zone || "UTC"}</span></header>
+          <header><h2 id="preview">Next occurrences</h2><span class="muted">{zone || "UTC"}</span></header>
           {asked && preview.data && !preview.error ? (
             <div class={preview.stale ? "faded" : ""}>
               <p class="body"><b role="status">{preview.data.words}</b></p>
-              <NextTimes next={preview.data.next} zone={d.zone} none="It would never run." />
+              <NextTimes next={preview.data.next} zone={zone} none="It would never run." />
             </div>
           ) : <p class="body muted">{d.cron.trim() ? "The expression, the zone or the dates need a correction." : "Write an expression to see when it runs."}</p>}
         </section>
@@ -145,30 +149,32 @@ function options(words: Record<string, string>): JSX.Element[] {
   return Object.entries(words).filter(([value]) => !value.endsWith("UNSPECIFIED")).map(([value, label]) => <option key={value} value={value}>{label}</option>);
 }
 
-/** The work: a job by kind and arguments, or anything as JSON. */
-function WorkFields({ work, faults, change }: { work: string; faults: Faults; change: (work: string) => void }): JSX.Element {
+/** The work: a job or flow by kind and arguments, or anything as JSON. */
+function WorkFields({ work, isFlow, faults, change }: { work: string; isFlow: boolean; faults: Faults; change: (work: string) => void }): JSX.Element {
   const job = jobOf(work);
+  const kind = String(job?.kind ?? "").trim();
   const [json, setJson] = useState(!job);
   return (
     <section class="panel" aria-labelledby="does">
       <header>
         <h2 id="does">What it does</h2>
-        <label class="row"><input type="radio" name="form" checked={!json} disabled={!job} onChange={() => setJson(false)} />A job</label>
+        <label class="row"><input type="radio" name="form" checked={!json} disabled={!job} onChange={() => setJson(false)} />{isFlow ? "A flow" : "A job"}</label>
         <label class="row"><input type="radio" name="form" checked={json} onChange={() => setJson(true)} />A workflow, as JSON</label>
       </header>
       <div class="body fields">
         {json || !job ? (
-          <Field label="Submission" fault={faults["work"] ?? faults["kind"] ?? faults["args"]} hint={'{"name": "ping", "graph": {"nodes": [{"name": "first", "job": {"kind": "http", "argsJson": "…"}}]}}'}>
+          <Field label="Submission" fault={faults["work"] ?? faults["kind"] ?? faults["queue"] ?? faults["args"]} hint={'{"name": "ping", "graph": {"nodes": [{"name": "first", "job": {"kind": "http", "argsJson": "…"}}]}}'}>
             <textarea class="mono" rows={16} value={work} onInput={(e) => change(e.currentTarget.value)} spellcheck={false} />
           </Field>
         ) : (
           <>
-            <Field label="Kind" fault={faults["kind"]}><input value={job.kind ?? ""} onInput={(e) => change(withJob(work, { kind: e.currentTarget.value }))} autocomplete="off" /></Field>
-            <Field label="Queue" fault={faults["work"]} hint="default if empty"><input value={job.queue ?? ""} onInput={(e) => change(withJob(work, { queue: e.currentTarget.value || undefined }))} autocomplete="off" /></Field>
-            <Field label="Arguments, as JSON" fault={faults["args"]}><textarea class="mono" rows={6} value={job.argsJson ?? ""} onInput={(e) => change(withJob(work, { argsJson: e.currentTarget.value || undefined }))} spellcheck={false} /></Field>
+            <Field label="Kind" fault={faults["kind"]}><input value={job.kind ?? ""} onInput={(e) => change(withJob(work, { kind: e.currentTarget.value }))} list={isFlow ? undefined : "kinds"} autocomplete="off" /></Field>
+            <Field label="Queue" fault={faults["queue"]} hint="default if empty"><input value={job.queue ?? ""} onInput={(e) => change(withJob(work, { queue: e.currentTarget.value || undefined }))} list="queues" autocomplete="off" /></Field>
+            <Field label="Arguments, as JSON" fault={faults["args"] ?? faults["work"]} hint={job.args ? "The stored arguments are not JSON. They are kept if this stays empty." : undefined}><textarea class="mono" rows={6} value={job.argsJson ?? ""} onInput={(e) => change(withJob(work, { argsJson: e.currentTarget.value || undefined }))} spellcheck={false} /></Field>
           </>
         )}
       </div>
+      {job && !json ? <Unserved kind={kind && isFlow ? `flow:${kind}` : kind} queue={String(job.queue ?? "").trim()} /> : null}
     </section>
   );
 }

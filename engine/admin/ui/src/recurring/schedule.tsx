@@ -7,6 +7,7 @@ import { JsonView } from "../components/json.tsx";
 import { Loading, Notice } from "../components/notice.tsx";
 import { Ago, At } from "../components/time.tsx";
 import { duration, durationMillis, millis, number, plural, relative, shortId } from "../format.ts";
+import { warningOfSchedule } from "../errtext.ts";
 import { useSubject } from "../frame.tsx";
 import type { NextTime, Schedule, ScheduleView } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
@@ -86,7 +87,7 @@ export function Crumbs({ name }: { name: string }): JSX.Element {
 
 /** Where a schedule does something else than it seems to say. */
 export function Warnings({ all }: { all: string[] | undefined }): JSX.Element {
-  return <>{(all ?? []).map((text) => <Notice key={text} kind="warn">{text}</Notice>)}</>;
+  return <>{(all ?? []).map((text) => <Notice key={text} kind="warn">{warningOfSchedule(text)}</Notice>)}</>;
 }
 
 /** Times to come. */
@@ -127,14 +128,14 @@ function Settings({ v, s }: { v: ScheduleView; s: Schedule }): JSX.Element {
 
 /** What each run does, as one would submit it. */
 function Work({ s }: { s: Schedule }): JSX.Element {
-  const { job, ...work } = legible(s.work ?? {});
+  const { flow, job = flow, ...work } = legible(s.work ?? {});
   const { argsJson, kind, ...options } = job ?? {};
   const more = JSON.stringify({ ...work, ...options });
   return (
     <section class="panel" aria-labelledby="work">
       <header><h2 id="work">What it does</h2></header>
       <div class="body stack tight">
-        {job ? <p>A job of the kind <b>{kind}</b></p> : <p>The workflow <b>{work.name || "unnamed"}</b> with {plural(work.graph?.nodes?.length ?? 0, "node")}</p>}
+        {job ? <p>A {flow ? "flow" : "job"} of the kind <b>{kind}</b></p> : <p>The workflow <b>{work.name || "unnamed"}</b> with {plural(work.graph?.nodes?.length ?? 0, "node")}</p>}
         {me.value?.payloadsHidden ? <p class="muted">You are not allowed to see arguments.</p> : argsJson ? <JsonView text={argsJson} label="Arguments" /> : null}
         {more !== "{}" ? <JsonView text={more} label={job ? "Options" : "Workflow"} /> : null}
       </div>

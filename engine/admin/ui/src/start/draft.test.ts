@@ -23,6 +23,7 @@ test("a job is run again with its options, at once, and without its unique key",
 
 test("mistakes are shown at their fields", () => {
   assert.deepEqual(Object.keys(submissionOf({ ...draftOf({}), args: "{", priority: "high" }, {}, "id").faults), ["kind", "args", "priority"]);
+  assert.deepEqual(submissionOf({ ...draftOf({ kind: "mail" }), priority: "7" }, {}, "id").faults, { priority: "This is not a number from 1 to 4" });
   assert.deepEqual(faultsOfSubmission("submissions[0].job.options.tags[1]: is empty"), { tags: "This is empty" });
   assert.deepEqual(faultsOfSubmission("the engine is away"), { "": "the engine is away" });
 });

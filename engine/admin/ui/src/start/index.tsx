@@ -9,6 +9,7 @@ import { PlanNotes } from "../components/plannotes.tsx";
 import { Field } from "../components/field.tsx";
 import { Loading, Notice } from "../components/notice.tsx";
 import { toast } from "../components/toast.tsx";
+import { Unserved } from "../components/unserved.tsx";
 import { planDespite } from "../despite.ts";
 import { faultsOfSubmission, type Faults } from "../errtext.ts";
 import { useSubject } from "../frame.tsx";
@@ -147,9 +148,7 @@ function NewJob({ like }: { like: Job }): JSX.Element {
     id.current = "";
     setDraft({ ...d, ...part });
   };
-  const workers = useLoad("workers", async (signal) => (await call("SessionService/List", {}, signal)).sessions ?? [], 5000).data;
-  const [kind, queue] = [d.kind.trim(), d.queue.trim() || "default"];
-  const unserved = kind !== "" && workers?.every((w) => !w.kinds?.includes(kind) || !w.queues?.includes(queue));
+  const kind = d.kind.trim();
   const text = (field: keyof Draft): Typed => ({
     value: d[field], spellcheck: false, onInput: (e) => change({ [field]: e.currentTarget.value }),
   });
@@ -160,9 +159,6 @@ function NewJob({ like }: { like: Job }): JSX.Element {
     toast(result?.submitted === "joined" ? "Nothing was started: this run holds the unique key" : `Submitted ${kind}`);
     go(`/jobs/${result?.id}`);
   };
-  const names = (list: string, of: "kinds" | "queues"): JSX.Element => (
-    <datalist id={list}>{[...new Set(workers?.flatMap((w) => w[of] ?? []))].map((name) => <option key={name} value={name}>{name}</option>)}</datalist>
-  );
   return (
     <Form title={like.id ? `Run ${like.name || like.kind} again` : "New job"} action="Submit" back={href(like.id ? `/jobs/${like.id}` : "/jobs")} own={submissionOf(d, like, "").faults} send={send}>
       {(fault) => (
@@ -172,8 +168,7 @@ function NewJob({ like }: { like: Job }): JSX.Element {
             <Field label="Kind" fault={fault("kind")}><input {...text("kind")} list="kinds" autocomplete="off" /></Field>
             <Field label="Queue" fault={fault("queue")}><input {...text("queue")} list="queues" placeholder="default" autocomplete="off" /></Field>
           </div>
-          {names("kinds", "kinds")}{names("queues", "queues")}
-          {unserved ? <Notice kind="warn">No connected worker handles the kind {kind} in the queue {queue}. The job will wait until one does.</Notice> : null}
+          <Unserved kind={kind} queue={d.queue.trim()} />
           <Arguments of={like} text={d.args} set={(args) => change({ args })} fault={fault("args")} />
           <div class="fields">
             <Field label="Priority" fault={fault("priority")} hint="1 comes first, 4 last"><input {...text("priority")} placeholder="2" inputMode="numeric" /></Field>
