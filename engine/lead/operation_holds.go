@@ -70,12 +70,12 @@ func (h operationHolds) keepOnly(active []*views.RunningOperation) {
 	}
 }
 
-// holdBetweenPages holds the large runs of a page of a bulk cancellation, dismissal or move until the operation has gone on
-// to other runs. Otherwise, workers would take the jobs that the next page cancels or moves, or those that follow the
+// holdBetweenPages holds the large runs of a page of a bulk cancellation or dismissal until the operation has moved on to
+// other runs. Otherwise, workers would take the jobs that the next page cancels, or those that follow the
 // failures which it dismisses.
 func (l *Leader) holdBetweenPages(ctx context.Context, holds operationHolds, op *views.RunningOperation, page *model.OperationPage) error {
 	action := op.Request.GetAction()
-	if action != heddlev1.Action_ACTION_CANCEL && action != heddlev1.Action_ACTION_DISMISS && action != heddlev1.Action_ACTION_MOVE {
+	if action != heddlev1.Action_ACTION_CANCEL && action != heddlev1.Action_ACTION_DISMISS {
 		return nil
 	}
 	staysInOneRun := op.Request.GetSelection().GetFilter().GetWorkflowId() != ""
