@@ -275,7 +275,7 @@ func TestTeamsShareACluster(t *testing.T) {
 		for name, test := range map[string]func(*testing.T, string){
 			"every method": c.walkMethods, "new jobs": testNewJobsStayInScope, "keys and ids": testKeysAndIDsOfOthers,
 			"mixed runs": testRunsOfSeveralTeams, "workers": testWorkersStayInScope, "sdk": testSDKWithRestrictedTokens,
-			"waits for many": testWaitManyWithForeignRuns,
+			"waits for many": testWaitManyWithForeignRuns, "moves": testMovesStayInScope,
 		} {
 			t.Run(name+" at the "+where, func(t *testing.T) { test(t, url) })
 		}

@@ -258,7 +258,7 @@ func (s *scene) filter() *heddlev1.JobFilter { return &heddlev1.JobFilter{Workfl
 func looks(jobs map[int32]*heddlev1.Job) string {
 	texts := map[int32]string{}
 	for node, j := range jobs {
-		texts[node] = fmt.Sprint(j.GetName(), j.GetState(), j.GetAttempt(), j.GetCancelRequested(), j.GetMarkOpen(), j.GetRunAt().AsTime(), j.GetFinishedAt().AsTime())
+		texts[node] = fmt.Sprint(j.GetName(), j.GetState(), j.GetPriority(), j.GetAttempt(), j.GetCancelRequested(), j.GetMarkOpen(), j.GetRunAt().AsTime(), j.GetFinishedAt().AsTime())
 	}
 	return fmt.Sprintln("jobs:", texts)
 }

@@ -99,6 +99,7 @@ var (
 	countedActions = map[string][]string{
 		"ACTION_RETRY": {``, `, "downstream": true`}, "ACTION_CANCEL": {``, `, "force": true`}, "ACTION_DISMISS": {``}, "ACTION_DELETE": {``},
 		"ACTION_RUN_NOW": {``}, "ACTION_DISMISS_MARK": {``}, "ACTION_POST": {`, "signal": "packed"`},
+		"ACTION_MOVE":       {`, "move": {"priority": 1}`},
 		"ACTION_RETRY_FROM": {`, "fromCall": "pay"`, `, "fromCall": "label"`},
 	}
 	dryRunLines = map[string][]string{
@@ -108,6 +109,7 @@ var (
 		"heddle dismiss":      {"RUN", "workflow:RUN"},
 		"heddle dismiss-mark": {"RUN"},
 		"heddle trigger":      {"RUN", "workflow:RUN kind:flow:sell"},
+		"heddle queue move":   {"RUN --priority 1", "workflow:RUN --priority 2"},
 		"heddle delete":       {"RUN"},
 		"heddle post":         {"workflow:RUN packed"},
 		// These scenes have no mails. The tests in leave_out_test.go compare its dry run with the real one.

@@ -70,6 +70,11 @@ func TestNoRepairReachesALeaderOfTheLastRelease(t *testing.T) {
 		selection := &heddlev1.Selection{Ids: []string{run + "/1"}}
 		return errorOf(t, operations.Start, &heddlev1.OperationServiceStartRequest{Id: uid.New().String(), Action: action, Selection: selection})
 	}
+	move := func() error {
+		return errorOf(t, operations.Start, &heddlev1.OperationServiceStartRequest{
+			Id: uid.New().String(), Action: heddlev1.Action_ACTION_MOVE, Selection: &heddlev1.Selection{All: true}, Move: &heddlev1.Move{Priority: 1},
+		})
+	}
 	wantRefusal := func(what string, err error, text string) {
 		t.Helper()
 		if connect.CodeOf(err) != connect.CodeFailedPrecondition || !strings.Contains(err.Error(), text) {
@@ -80,13 +85,15 @@ func TestNoRepairReachesALeaderOfTheLastRelease(t *testing.T) {
 	check(t, inBulk(heddlev1.Action_ACTION_CANCEL))
 	check(t, errorOf(t, workflows.Cancel, &heddlev1.CancelRequest{WorkflowId: run}))
 	for what, err := range map[string]error{
-		"retry":          errorOf(t, workflows.Retry, &heddlev1.RetryRequest{WorkflowId: run}),
-		"dismissal":      errorOf(t, workflows.Dismiss, &heddlev1.DismissRequest{WorkflowId: run, Node: 1}),
-		"rerun":          errorOf(t, workflows.Rerun, &heddlev1.RerunRequest{WorkflowId: run}),
-		"new arguments":  errorOf(t, jobs.RetryWith, &heddlev1.JobServiceRetryWithRequest{Id: run + "/1", ArgsJson: "{}"}),
-		"bulk retry":     inBulk(heddlev1.Action_ACTION_RETRY),
-		"bulk restart":   inBulk(heddlev1.Action_ACTION_RETRY_FROM),
-		"bulk dismissal": inBulk(heddlev1.Action_ACTION_DISMISS),
+		"retry":             errorOf(t, workflows.Retry, &heddlev1.RetryRequest{WorkflowId: run}),
+		"dismissal":         errorOf(t, workflows.Dismiss, &heddlev1.DismissRequest{WorkflowId: run, Node: 1}),
+		"rerun":             errorOf(t, workflows.Rerun, &heddlev1.RerunRequest{WorkflowId: run}),
+		"new arguments":     errorOf(t, jobs.RetryWith, &heddlev1.JobServiceRetryWithRequest{Id: run + "/1", ArgsJson: "{}"}),
+		"move":              move(),
+		"dry run of a move": errorOf(t, operations.Count, &heddlev1.OperationServiceCountRequest{Action: heddlev1.Action_ACTION_MOVE}),
+		"bulk retry":        inBulk(heddlev1.Action_ACTION_RETRY),
+		"bulk restart":      inBulk(heddlev1.Action_ACTION_RETRY_FROM),
+		"bulk dismissal":    inBulk(heddlev1.Action_ACTION_DISMISS),
 	} {
 		wantRefusal(what, err, "finish the upgrade")
 	}
@@ -101,6 +108,7 @@ func TestNoRepairReachesALeaderOfTheLastRelease(t *testing.T) {
 
 	// An old node could still take over, and continue a stored operation.
 	transfer(upgraded)
+	wantRefusal("move beside old nodes", move(), "upgrade it")
 	wantRefusal("bulk retry beside old nodes", inBulk(heddlev1.Action_ACTION_RETRY), "upgrade it")
 	check(t, errorOf(t, workflows.Retry, &heddlev1.RetryRequest{WorkflowId: run}))
 	for _, id := range []string{followers[1], old} {
@@ -109,4 +117,5 @@ func TestNoRepairReachesALeaderOfTheLastRelease(t *testing.T) {
 		awaitAllReady(t, r)
 	}
 	await.NoError(t, "a bulk retry is accepted", func() error { return inBulk(heddlev1.Action_ACTION_RETRY) })
+	await.NoError(t, "a move is accepted", move)
 }
