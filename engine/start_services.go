@@ -159,5 +159,6 @@ func (e *Engine) newLeader() (*lead.Leader, error) {
 func (e *Engine) wireLimits() wire.Limits {
 	limits := e.cfg.sizeLimits()
 	limits.Kinds = e.kinds.Table()
+	limits.HasLevel = func(level ability.Level) bool { return e.leader.HasLevel(e.backgroundCtx, level) }
 	return limits
 }

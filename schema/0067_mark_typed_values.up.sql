@@ -2,12 +2,12 @@
 
 ALTER TABLE messages ADD COLUMN typed bool NOT NULL DEFAULT false;
 
--- As before, with JobOptions.typedArgs.
+-- As before, with JobOptions.typedArgs and Submission.tenant.
 CREATE OR REPLACE FUNCTION heddle_fields(message text) RETURNS jsonb LANGUAGE sql IMMUTABLE AS $$
     SELECT '{
         "Submission": {"id": "text", "name": "name", "job": "JobSpec", "graph": "Graph", "flow": "JobSpec", "root": "BatchSpec",
                        "headers": "headers", "repeat": "bool", "runAt": "time", "unique": "name", "uniqueFor": "duration",
-                       "onConflict": "OnConflict", "freeOnFailure": "bool", "tags": "[]name", "uniqueByArgs": "bool"},
+                       "onConflict": "OnConflict", "freeOnFailure": "bool", "tags": "[]name", "uniqueByArgs": "bool", "tenant": "name"},
         "JobSpec":    {"kind": "name", "queue": "name", "priority": "priority", "runAt": "time", "args": "json", "argsJson": "text",
                        "key": "name", "options": "JobOptions", "tenant": "name", "uses": "[]name"},
         "JobOptions": {"retry": "RetryPolicy", "timeout": "duration", "heartbeatTimeout": "duration", "waitTimeout": "duration",

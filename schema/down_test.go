@@ -244,6 +244,11 @@ func TestRollbackRemovesTheMarksOfTypedValues(t *testing.T) {
 		t.Errorf("with a marked submission: %v", err)
 	}
 	exec(t, conn, fmt.Sprintf(`UPDATE submissions SET body = '\x%x'`, works(false)[0]))
+	exec(t, conn, `INSERT INTO schedules (created_at, changed_at, decided_to, nodes, name, spec, work) VALUES (now(), now(), now(), 1, 'digest', '', '\x7a0174')`)
+	if _, err := schema.Down(t.Context(), address, "", n); err == nil || !strings.Contains(err.Error(), `"digest" has a tenant`) {
+		t.Errorf("with a workflow tenant: %v", err)
+	}
+	exec(t, conn, `DELETE FROM schedules WHERE name = 'digest'`)
 	_, err = schema.DownWithoutLoss(t.Context(), address, "", n)
 	if got := value[[][]byte](t, conn, `SELECT array_agg(work ORDER BY name) FROM schedules`); err != nil || !reflect.DeepEqual(got, works(false)) {
 		t.Errorf("after the rollback, the schedules have %q: %v", got, err)

@@ -29,6 +29,7 @@ type fieldTree map[protowire.Number]fieldTree
 var (
 	markOfJob        = fieldTree{8: {11: nil}}                                                       // options.typed_args
 	markOfSubmission = fieldTree{3: markOfJob, 13: markOfJob, 4: {1: {4: markOfJob, 13: markOfJob}}} // job, flow, and those in graph.nodes
+	workflowTenant   = fieldTree{15: nil}
 )
 
 // without returns an encoded message without the selected fields. It keeps whatever it cannot parse.
@@ -50,7 +51,8 @@ func (tree fieldTree) without(message []byte) (rest []byte) {
 	return append(rest, message...)
 }
 
-// unmarkStoredWork removes the mark from the columns of storedWork.
+// unmarkStoredWork removes the mark from the columns of storedWork. It fails if some work has a workflow tenant, which the
+// previous release would refuse too, and which must not be lost silently.
 func unmarkStoredWork(ctx context.Context, tx pgx.Tx) error {
 	for _, at := range storedWork {
 		rows, _ := tx.Query(ctx, fmt.Sprintf(`SELECT %s, %s FROM %s WHERE %[2]s IS NOT NULL`, at.key, at.column, at.table))
@@ -58,6 +60,10 @@ func unmarkStoredWork(ctx context.Context, tx pgx.Tx) error {
 		var key string
 		var work []byte
 		_, err := pgx.ForEachRow(rows, []any{&key, &work}, func() error {
+			if !bytes.Equal(workflowTenant.without(work), work) {
+				return fmt.Errorf("the workflow of %q has a tenant, which the previous release would refuse; "+
+					"set that tenant on its jobs instead, or let the queued run start", key)
+			}
 			if unmarked := markOfSubmission.without(work); !bytes.Equal(unmarked, work) {
 				updates.Queue(fmt.Sprintf(`UPDATE %s SET %s = $2 WHERE %s = $1`, at.table, at.column, at.key), key, unmarked)
 			}

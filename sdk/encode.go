@@ -107,6 +107,7 @@ func newSubmission(ctx context.Context, c *Client, w Work, codecs payload.Chain)
 		s.Root = BatchOptions{Tolerance: w.opts.Tolerance, Open: w.opts.Open, Priority: w.opts.Priority}.proto()
 		s.Headers = maps.Clone(w.opts.Headers)
 		s.Tags = slices.Clone(w.opts.Tags)
+		s.Tenant = w.opts.Tenant
 		if err := w.opts.uniqueOptions().addTo(s); err != nil {
 			return nil, invalid(withLocation("workflow", err))
 		}

@@ -365,9 +365,12 @@ type WorkflowOptions struct {
 	// Headers for all jobs; a job's own headers take precedence.
 	// JobOptions.Headers gives the limits.
 	Headers map[string]string
-	// Tags are searchable labels for the workflow, such as a customer number. Its jobs do not inherit them. See
-	// JobOptions.Tags for the limits.
+	// Tags are searchable labels for the workflow, such as a customer number. A search for one of them also finds the
+	// workflow's jobs. See JobOptions.Tags for the limits.
 	Tags []string
+	// Tenant is the default of JobOptions.Tenant for all jobs and flows, including those that are added later. Cancelling
+	// by this tenant cancels the whole workflow.
+	Tenant string
 	// ID is the workflow ID, a UUIDv7 string whose timestamp must be within one day of the database's clock. By
 	// default, each Submit generates a new ID. Set ID to make Submit idempotent: submitting the same graph again with
 	// the same ID has no effect, and submitting a different graph returns ErrAlreadyExists.

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/internal/rules/overlay"
+	"github.com/heddle-io/heddle/internal/rules/resource"
 )
 
 // Work is what can be submitted: a [Job] on its own, or a [*Workflow].
@@ -36,6 +37,7 @@ func NewWorkflow(name string, opts ...WorkflowOptions) *Workflow {
 	w.builder.addError("workflow", checkPriority(w.opts.Priority))
 	w.builder.addError("workflow", checkHeaders(w.opts.Headers))
 	w.builder.addError("workflow", checkTags(w.opts.Tags))
+	w.builder.addError("workflow", (&resource.Lane{Tenant: w.opts.Tenant}).Check())
 	w.builder.addError("workflow", checkRunAt(w.opts.RunAt))
 	w.builder.runAt = w.opts.RunAt
 	return w

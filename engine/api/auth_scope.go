@@ -38,17 +38,23 @@ func (c scopedCaller) checkQueue(queue string) error {
 	return c.deny("so it cannot use the queue %.200q; use a queue in the token's scope, or add this queue to the scope", queue)
 }
 
+// checkTenant checks the tenant of a job or workflow, if it has one.
+func (c scopedCaller) checkTenant(tenant string) error {
+	if own := c.Scope.Tenant(); own == "" || tenant == "" || tenant == own {
+		return nil
+	}
+	return c.deny("so it cannot submit for the tenant %.200q; omit the tenant, or use that tenant's token", tenant)
+}
+
 // confineJob checks the job or flow of a submission or node, if it has one.
 func (c scopedCaller) confineJob(work kinds.Work) error {
 	job := flow.Spec(work)
 	if job == nil || c.Scope.IsZero() {
 		return nil
 	}
-	if tenant := c.Scope.Tenant(); tenant != "" {
-		job.Tenant = cmp.Or(job.GetTenant(), tenant)
-		if job.GetTenant() != tenant {
-			return c.deny("so it cannot submit for the tenant %.200q; omit the tenant, or use that tenant's token", job.GetTenant())
-		}
+	job.Tenant = cmp.Or(job.GetTenant(), c.Scope.Tenant())
+	if err := c.checkTenant(job.GetTenant()); err != nil {
+		return err
 	}
 	if len(c.Scope.Queues()) == 0 {
 		return nil
@@ -72,7 +78,7 @@ func (c scopedCaller) confineGraph(graph *heddlev1.Graph) error {
 }
 
 func (c scopedCaller) confineSubmission(sub *heddlev1.Submission) error {
-	return cmp.Or(c.confineJob(sub), c.confineGraph(sub.GetGraph()))
+	return cmp.Or(c.checkTenant(sub.GetTenant()), c.confineJob(sub), c.confineGraph(sub.GetGraph()))
 }
 
 // confineRound checks the children of a flow, and the queue to which Again moves it.

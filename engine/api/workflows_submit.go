@@ -108,6 +108,9 @@ func (s *workflowService) SubmitStream(ctx context.Context, stream *connect.Clie
 	if !ok {
 		return nil, wire.Invalid("header", "is missing: it must be the first message")
 	}
+	if err := scopedCallerOf(ctx, s.limits).checkTenant(first.Header.GetTenant()); err != nil {
+		return nil, err
+	}
 	decoder, sub, err := s.limits.DecodeSubmission(first.Header)
 	if err != nil {
 		return nil, wire.Within("header", err)

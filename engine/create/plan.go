@@ -15,7 +15,7 @@ type Plan struct {
 	Repeat  bool  // the submitter says that it may have been submitted before
 	Now     int64 // the database's time when it was planned, in microseconds since the Unix epoch
 	Name    string
-	Headers []byte        // encoded JobOptions with the headers and tags of the workflow
+	Headers []byte        // encoded JobOptions with the headers, tags and tenant of the workflow
 	Unique  *model.Unique // nil if it has no unique key
 	Digest  []byte        // nil for a lone job
 	Nodes   int32         // the number of nodes, without the root

@@ -16,10 +16,13 @@ const TagsPerStatement = 10_000
 type Tags struct{ rows db.InsertTagsParams }
 
 // Add adds the tags that are in the encoded options of a job or, for node 0, of a workflow. The starter of a run
-// is found like a tag, so it gets a row too.
+// and the tenant of a workflow are found like tags, so they get rows too.
 func (t *Tags) Add(id uid.Workflow, node int32, opts []byte) {
 	for tag := range tables.Tags(opts) {
 		t.addRow(tables.TagHash(tag, node == 0), id, node)
+	}
+	if node == 0 && tables.TenantOf(opts) != "" {
+		t.addRow(tables.TenantHash(tables.TenantOf(opts)), id, node)
 	}
 	if starter, found := tables.StarterOf(opts); found {
 		t.addRow(tables.StarterHash(starter), id, node)

@@ -84,7 +84,7 @@ type Submission struct {
 	// Repeat is true if the client may have sent the submission before. The store then skips the fast path, which
 	// assumes that the id is new.
 	Repeat  bool
-	Headers []byte    // the headers and tags of a graph, as encoded heddle.v1.JobOptions
+	Headers []byte    // the headers, tags and tenant of a graph, as encoded heddle.v1.JobOptions
 	Nodes   []NewNode // in depth-first order, in which they are numbered from 1
 	Edges   []dag.Edge
 	Unique  *Unique // nil if the submission has no unique key
@@ -95,6 +95,9 @@ type Submission struct {
 	// Origin is set if the engine itself makes the submission, because of other work, and for the row of a series.
 	Origin Origin
 }
+
+// TenantField is the field of Submission.Headers that has the workflow's tenant. heddle.v1.JobOptions reserves its number.
+const TenantField = 100
 
 // Origin is what a run gets from the work that it follows from.
 type Origin struct {

@@ -38,7 +38,7 @@ func (k *Keeper) isInScope(ctx context.Context, encodedWork []byte) bool {
 	parts = slices.DeleteFunc(parts, func(part kinds.Work) bool { return flow.Spec(part) == nil })
 	isOutside := func(part kinds.Work) bool {
 		job := kinds.Apply(k.limits.Kinds.Of(part), flow.Spec(part))
-		return !scope.HasQueue(cmp.Or(job.GetQueue(), wire.DefaultQueue)) || scope.Tenant() != "" && job.GetTenant() != scope.Tenant()
+		return !scope.HasQueue(cmp.Or(job.GetQueue(), wire.DefaultQueue)) || (scope.Tenant() != "" && cmp.Or(job.GetTenant(), work.GetTenant()) != scope.Tenant())
 	}
 	return len(parts) > 0 && !slices.ContainsFunc(parts, isOutside)
 }

@@ -9,13 +9,14 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/engine/model"
+	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/rules/resource"
 )
 
 // inheritance is what added nodes inherit from their workflow, or from the flow that starts them.
 type inheritance struct {
 	headers   map[string]string
-	packedKey string // the flow's column key, which packs its key and tenant
+	packedKey string // as in the column key: the flow's key and tenant, or the workflow's tenant
 	priority  int16  // the flow's priority
 	maxNodes  int    // how many nodes the workflow may have afterwards
 	// isAccepted is true for the jobs of a part, which no limit may refuse any more.
@@ -24,6 +25,12 @@ type inheritance struct {
 	// These cache the options of the previous job, without and with the inherited headers.
 	// Consecutive jobs mostly have the same options.
 	lastOpts, lastMergedOpts []byte
+}
+
+// inheritanceFromWorkflow returns what the jobs inherit that are added to a workflow, other than by a flow.
+func (g *graph) inheritanceFromWorkflow(maxNodes int) *inheritance {
+	lane := resource.Lane{Tenant: tables.TenantOf(g.headers)}
+	return &inheritance{headers: decodeJobOptions(g.headers).GetHeaders(), packedKey: lane.Pack(), maxNodes: maxNodes}
 }
 
 // applyTo returns a job with the inherited headers, key and tenant. What the job sets itself wins.
@@ -38,9 +45,9 @@ func (inherited *inheritance) applyTo(original *model.NewNode) (*model.NewNode, 
 	node.Job = &job
 	if inherited.packedKey != "" {
 		own := resource.Unpack(job.Key)
-		ofFlow := resource.Unpack(inherited.packedKey)
-		own.Key = cmp.Or(own.Key, ofFlow.Key)
-		own.Tenant = cmp.Or(own.Tenant, ofFlow.Tenant)
+		outer := resource.Unpack(inherited.packedKey)
+		own.Key = cmp.Or(own.Key, outer.Key)
+		own.Tenant = cmp.Or(own.Tenant, outer.Tenant)
 		job.Key = own.Pack()
 	}
 	if len(inherited.headers) == 0 {

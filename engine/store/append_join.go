@@ -158,7 +158,8 @@ func (g *graph) planArrival(s *Store, now time.Time, a *arrival) error {
 			node.Name = textcut.Prefix(node.Name, tables.MaxNameBytes-len(suffix)) + suffix
 		}
 	}
-	inherited := &inheritance{headers: decodeJobOptions(g.headers).GetHeaders(), maxNodes: math.MaxInt32, isAccepted: true}
+	inherited := g.inheritanceFromWorkflow(math.MaxInt32)
+	inherited.isAccepted = true
 	event, err := g.planAppendInheriting(s, now, a.batch, &a.chunk, inherited)
 	if err != nil {
 		return err

@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/encoding/protowire"
 
+	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -15,9 +16,6 @@ const (
 	tagsField      = 7
 	startedByField = 10
 )
-
-// tenantField is the field in which the column headers of a workflow has its tenant. heddle.v1.JobOptions reserves it.
-const tenantField = 100
 
 // Tags yields the tags in encoded heddle.v1.JobOptions. It decodes nothing else, since every new job comes through here.
 func Tags(opts []byte) iter.Seq[[]byte] { return valuesOfField(opts, tagsField) }
@@ -34,7 +32,7 @@ func HasTag(opts []byte, tag string) bool {
 
 // TenantOf returns the tenant in the column headers of a workflow, or "".
 func TenantOf(headers []byte) string {
-	for tenant := range valuesOfField(headers, tenantField) {
+	for tenant := range valuesOfField(headers, model.TenantField) {
 		return string(tenant)
 	}
 	return ""

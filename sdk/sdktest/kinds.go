@@ -1,6 +1,7 @@
 package sdktest
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
+	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/rules/kinds"
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -27,9 +29,14 @@ func (k *storedKinds) remove(kind string) *heddlev1.KindDefaults {
 	return old
 }
 
-// applyTo gives a submission the stored defaults and its unique key. highest is as in kinds.ApplyUniqueUpTo.
+// applyTo gives a submission the stored defaults, its tenant and its unique key. highest is as in kinds.ApplyUniqueUpTo.
 func (k *storedKinds) applyTo(s *heddlev1.Submission, highest heddlev1.OnConflict) error {
 	k.FillSubmission(s)
+	for _, node := range nodesOf(s) {
+		if spec := flow.Spec(node); spec != nil {
+			spec.Tenant = cmp.Or(spec.GetTenant(), s.GetTenant())
+		}
+	}
 	if err := kinds.ApplyUniqueUpTo(k.Of(s), s, highest); err != nil {
 		return fmt.Errorf("%w: unique_by_args: %w", heddle.ErrInvalid, err)
 	}

@@ -235,6 +235,9 @@ func (r *reader) job(e *Entry, at map[string]*yaml.Node) {
 	}
 	option := func(n *yaml.Node, what string) placeholder.Text { return r.text(n, scope{e, what, early}) }
 	e.queue, e.key, e.tenant = option(at["queue"], "queue"), option(at["key"], "key"), option(at["tenant"], "tenant")
+	if len(e.tenant) == 0 && r.file.Tenant != "" { // a nested file has no run of its own
+		e.tenant = placeholder.Text{{Literal: r.file.Tenant}}
+	}
 	for _, n := range items(at["uses"]) {
 		e.uses = append(e.uses, option(n, "uses"))
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/heddle-io/heddle/internal/campaign/rows"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/bounds"
+	"github.com/heddle-io/heddle/internal/rules/resource"
 )
 
 // Schema is the JSON Schema of workflow files, for editors. Read checks more than a schema can say.
@@ -31,7 +32,9 @@ type File struct {
 	Path string
 	Name string
 	// Once is the unique key, if there is one.
-	Once   string
+	Once string
+	// Tenant is that of the run, and of the entries that have none.
+	Tenant string
 	Inputs map[string]string
 	Limits []*heddlev1.Limit
 	// Schedule has no work yet. If nil, the file has none.
@@ -65,7 +68,7 @@ type File struct {
 	listsErr error
 }
 
-var fileKeys = []string{"name", "jobs", "once", "inputs", "limits", "schedule", "each"}
+var fileKeys = []string{"name", "jobs", "once", "inputs", "limits", "schedule", "each", "tenant"}
 
 // Read reads the text of a workflow file, and the files that it inserts. Its error is Mistakes. It does not
 // read the lists: see Entry.ReadRows. For a series, it returns a file that runs the series.
@@ -123,6 +126,7 @@ func (r *reader) top(root *yaml.Node, inputs map[string]string) {
 	}
 	r.inputs(root, at["inputs"], inputs)
 	f.Limits, f.Schedule = r.limits(at["limits"]), r.schedule(at["schedule"])
+	r.tenant(at["tenant"])
 	r.series(at)
 	for _, p := range r.pairs(at["jobs"], "jobs") {
 		f.Entries = append(f.Entries, r.entry(p))
@@ -142,6 +146,16 @@ func (r *reader) top(root *yaml.Node, inputs map[string]string) {
 	r.warnOfEarlyLists()
 	if r.byJob && at["schedule"] != nil && f.Series == nil {
 		r.fault(at["schedule"], "a nested workflow file cannot have a schedule; move the schedule to the parent workflow file")
+	}
+}
+
+func (r *reader) tenant(n *yaml.Node) {
+	if n == nil {
+		return
+	}
+	r.file.Tenant = r.withInputs(n, "tenant")
+	if err := (&resource.Lane{Tenant: r.file.Tenant}).Check(); err != nil {
+		r.fault(n, "%v", err)
 	}
 }
 

@@ -236,6 +236,14 @@ func TestAnAddressThatNamesAMailIsItsTag(t *testing.T) {
 	}
 }
 
+func TestAFileHasATenant(t *testing.T) {
+	s := submission(t, "name: n\ninputs: {shop: t07}\ntenant: ${input.shop}\njobs:\n  a: {kind: k}\n  b: {kind: k, tenant: own}\n")
+	nodes := s.GetGraph().GetNodes()
+	if got := []string{s.GetTenant(), nodes[0].GetJob().GetTenant(), nodes[1].GetJob().GetTenant()}; !slices.Equal(got, []string{"t07", "t07", "own"}) {
+		t.Errorf("the run and its jobs have the tenants %q", got)
+	}
+}
+
 func TestShortest(t *testing.T) {
 	rows := "email,name\n"
 	for i := range 100 {

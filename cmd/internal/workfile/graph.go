@@ -280,7 +280,7 @@ const forever = 20 * bounds.Duration
 
 // Header returns the submission of a file, without its graph and its id.
 func (f *File) Header() *heddlev1.Submission {
-	s := &heddlev1.Submission{Name: f.Name, Unique: f.Once, Headers: f.runHeaders()}
+	s := &heddlev1.Submission{Name: f.Name, Unique: f.Once, Headers: f.runHeaders(), Tenant: f.Tenant}
 	if f.Once != "" {
 		s.UniqueFor = durationpb.New(forever)
 	}

@@ -40,6 +40,7 @@ func TestAnEditOfAnyKeyIsADifference(t *testing.T) {
 	edits := map[string]string{
 		"file name": "{name: «n|m», once: o, jobs: {a: {kind: k}}}", "file jobs": "{name: n, once: o, jobs: {«a|b»: {kind: k}}}",
 		"file inputs": "{name: n, once: o, inputs: {i: «1|2»}, jobs: {a: {kind: k}}}",
+		"file tenant": "{name: n, once: o, tenant: «a|b», jobs: {a: {kind: k}}}",
 		"file once":   notInTheRun, "file limits": notInTheRun, "file schedule": notInTheRun, "file each": notInTheRun,
 
 		"entry kind": entry("kind: «k|l»"), "entry args": job(`args: {n: «1|"1"»}`), "entry after": job("after: {y: «failed|always»}"),

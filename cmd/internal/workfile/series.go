@@ -136,7 +136,7 @@ func (f *File) reading(inputs map[string]string) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
-	reading := &File{Path: f.Path, Name: f.Name + series.ReadingSuffix, Schedule: f.Schedule, readAt: f.readAt}
+	reading := &File{Path: f.Path, Name: f.Name + series.ReadingSuffix, Tenant: f.Tenant, Schedule: f.Schedule, readAt: f.readAt}
 	e := &Entry{Name: "rows", Kind: placeholder.RunKind, Run: &Run{File: path, isOwnFile: true}, file: reading, at: f.Series.list.at}
 	if first := slices.IndexFunc(f.Entries, (*Entry).IsReadWhenDue); first >= 0 { // a worker must be there
 		if queue, isWhole := f.Entries[first].knownBeginning(f.Entries[first].queue); isWhole && queue != "" {

@@ -30,6 +30,8 @@ type jobDefaults struct {
 	encodedOptions []byte
 	// runAt is the time before which no job starts.
 	runAt time.Time
+	// tenant is that of the jobs that have none, not even from the stored defaults of their kind.
+	tenant string
 }
 
 // newJobDefaults checks and encodes the headers of a submission.
@@ -64,7 +66,7 @@ func (l Limits) convertJobAsSent(spec *heddlev1.JobSpec, defaults *jobDefaults, 
 	if err := Between("priority", spec.GetPriority(), 0, 4); err != nil {
 		return err
 	}
-	key, err := packKey(spec)
+	key, err := packKey(spec, defaults.tenant)
 	if err != nil {
 		return err
 	}
@@ -111,11 +113,11 @@ func (l Limits) convertFlowAsSent(spec *heddlev1.JobSpec, defaults *jobDefaults,
 
 // packKey checks the key, the tenant and the resources of a job, and packs them into the one string
 // that its row has for them.
-func packKey(spec *heddlev1.JobSpec) (string, error) {
+func packKey(spec *heddlev1.JobSpec, defaultTenant string) (string, error) {
 	if err := checkText("key", spec.GetKey(), maxTextBytes); err != nil {
 		return "", err
 	}
-	lane := resource.Lane{Key: spec.GetKey(), Tenant: spec.GetTenant(), Uses: spec.GetUses()}
+	lane := resource.Lane{Key: spec.GetKey(), Tenant: cmp.Or(spec.GetTenant(), defaultTenant), Uses: spec.GetUses()}
 	var fault *resource.Fault
 	if errors.As(lane.Check(), &fault) {
 		return "", Invalid(fault.Field, "%s", fault.Problem)

@@ -1,12 +1,16 @@
 package wire
 
 import (
+	"slices"
+
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/internal/campaign/series"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 	"github.com/heddle-io/heddle/internal/rules/idempotency"
 	"github.com/heddle-io/heddle/internal/rules/submission"
 )
@@ -83,11 +87,30 @@ func (l Limits) convertHeader(s *heddlev1.Submission) (model.Submission, jobDefa
 			return sub, defaults, wrapAsFieldError("tags", err)
 		}
 	}
+	defaults.tenant = s.GetTenant()
+	if defaults.tenant != "" {
+		if err := l.checkWorkflowTenant(defaults.tenant); err != nil {
+			return sub, defaults, err
+		}
+		sub.Headers = protowire.AppendTag(slices.Clone(sub.Headers), model.TenantField, protowire.BytesType) // the jobs share the original
+		sub.Headers = protowire.AppendString(sub.Headers, defaults.tenant)
+	}
 	sub.Root, err = convertBatch(s.GetRoot())
 	if sub.Root.FailFast || sub.Root.Concurrency != 0 {
 		err = Invalid("", "fail_fast or concurrency is set, but only a batch inside the workflow can have them; put the jobs in a batch")
 	}
 	return sub, defaults, Within("root", err)
+}
+
+// checkWorkflowTenant checks the tenant of a submission, and that no leader would add jobs without it.
+func (l Limits) checkWorkflowTenant(tenant string) error {
+	if _, err := packKey(nil, tenant); err != nil {
+		return err
+	}
+	if l.HasLevel != nil && !l.HasLevel(ability.WorkflowTenants) {
+		return Invalid("tenant", "%q is set, but some engines run an earlier release, which has no workflow tenants; finish the upgrade, or set the tenant of each job", tenant)
+	}
+	return nil
 }
 
 // convertLoneJob converts a submission of a single job or flow, which becomes the only node of sub.

@@ -12,6 +12,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 )
 
 // parse reads a submission as people write it.
@@ -130,6 +131,17 @@ func TestSubmissionLone(t *testing.T) {
 	}
 	if o.GetHeaders()["h"] != "2" || o.GetHeaders()["g"] != "1" || o.GetDeadline().AsDuration() != time.Minute {
 		t.Fatalf("got options %v", &o)
+	}
+}
+
+func TestAWorkflowTenantWaitsForTheUpgrade(t *testing.T) {
+	limits := DefaultLimits()
+	limits.HasLevel = func(level ability.Level) bool { return level <= ability.Oldest }
+	if _, _, err := limits.DecodeSubmission(&heddlev1.Submission{}); err != nil {
+		t.Errorf("without a tenant: %v", err)
+	}
+	if _, _, err := limits.DecodeSubmission(&heddlev1.Submission{Tenant: "t07"}); err == nil || !strings.Contains(err.Error(), "finish the upgrade") {
+		t.Errorf("with a tenant: %v", err)
 	}
 }
 

@@ -7,6 +7,7 @@
 package wire
 
 import (
+	"github.com/heddle-io/heddle/internal/protocol/ability"
 	"github.com/heddle-io/heddle/internal/protocol/bounds"
 	"github.com/heddle-io/heddle/internal/rules/kinds"
 )
@@ -31,6 +32,8 @@ type Limits struct {
 	MaxBody, MaxNodes int
 	// Kinds has the stored defaults, which every converted job gets. It may be nil.
 	Kinds *kinds.Table
+	// HasLevel reports whether every engine that may lead has an ability level. If it is nil, they all have every level.
+	HasLevel func(ability.Level) bool
 }
 
 // DefaultLimits returns the limits of an engine whose configuration sets none.

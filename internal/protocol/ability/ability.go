@@ -20,6 +20,8 @@ const (
 	TypedValues = 13
 	// Moves is the level from which a leader can move jobs to another queue or priority.
 	Moves = 13
+	// WorkflowTenants is the level from which a leader gives added jobs the tenant of their workflow.
+	WorkflowTenants = 13
 	// Now is the level of this build.
 	Now = 13
 )

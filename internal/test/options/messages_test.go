@@ -97,7 +97,7 @@ func TestStoredDefaultsFillEveryField(t *testing.T) {
 	if err := kinds.ApplyUnique(defaults, submission); err != nil {
 		t.Fatal(err)
 	}
-	wantFields(t, "internal/rules/kinds/unique.go", submission, defaults, "unique_by_args")
+	wantFields(t, "internal/rules/kinds/unique.go", submission, defaults, "unique_by_args", "tenant") // the job gets the tenant
 }
 
 func TestEveryFieldOfAJobWinsOverStoredDefaults(t *testing.T) {

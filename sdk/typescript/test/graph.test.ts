@@ -1,5 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { submissionOf } from "../src/client/submission.js";
+import { CodecChain } from "../src/codec/chain.js";
 import { approval, ended, existing, job, noRetry, RefusedError, signal, workflow } from "../src/index.js";
 import { startWorker } from "./support/worker.js";
 
@@ -76,4 +78,8 @@ test("waits end by a signal, a decision, a time or another run", async (t) => {
   assert.deepEqual([await run.wait(), await run.wait({ path: "unpaid" })], ["succeeded", "failed"]);
   assert.deepEqual((await run.decision("yes")).values, { boxes: 2 });
   assert.deepEqual([await Paid.resultOf(run, "paid"), await Root.resultOf(run, "by id"), await Root.resultOf(run, "by key")], [1, 5, 5]);
+});
+
+test("a workflow is submitted with its tenant", () => {
+  assert.equal(submissionOf(workflow("digest", { tenant: "t07" }), new CodecChain([])).tenant, "t07");
 });

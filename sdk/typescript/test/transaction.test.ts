@@ -47,7 +47,7 @@ for (const [library, inTransaction] of Object.entries({ pg: withPg, postgres: wi
       throw new Error("undo");
     }), /undo/);
 
-    const graph = workflow("graph", { tolerance: "50%", runAt: new Date(), tags: ["tx"], unique: id, uniqueFor: "forever" });
+    const graph = workflow("graph", { tolerance: "50%", runAt: new Date(), tags: ["tx"], tenant: "t07", unique: id, uniqueFor: "forever" });
     const echo = graph.batch("inner").add(Echo.job(awkward, { queue, name: "echo", timeout: "1h", retry: { delays: [1.5], jitter: 0 } }));
     graph.add(approval({ title: "Again?", form: [{ name: "n", type: "number" }] })).after(echo.on("failed"));
     const runs = await inTransaction(async (tx) => {

@@ -31,6 +31,7 @@ export function submissionOf(work: Work, codecs: CodecChain, id = ""): Submissio
     runAt: options.runAt && timeProto(options.runAt),
     headers: { ...options.headers },
     tags: options.tags?.slice(),
+    tenant: options.tenant,
     ...keyFields(options.unique, options),
   });
 }

@@ -37,16 +37,19 @@ export interface BatchOptions {
 const innerBatchOptions = ["failFast", "concurrency"] as const;
 type RootOptions = Omit<BatchOptions, (typeof innerBatchOptions)[number]>;
 
-/** The settings of a workflow. `runAt` and `headers` apply to all its jobs, and `tags` only to the workflow. */
-export interface WorkflowOptions extends RootOptions, UniqueOptions, Pick<JobOptions, "runAt" | "headers" | "tags"> {}
+/**
+ * The settings of a workflow. `runAt` and `headers` apply to all its jobs, and `tenant` to those that have none, including
+ * jobs that are added later. A search for one of its `tags` also finds its jobs.
+ */
+export interface WorkflowOptions extends RootOptions, UniqueOptions, Pick<JobOptions, "runAt" | "headers" | "tags" | "tenant"> {}
 
 /** A dependency of a node: another node, which must succeed, or a condition returned by that node's `on` method. */
 export type Parent = GraphNode | Condition;
 
-const { priority, runAt, headers, tags } = jobChecks;
+const { priority, runAt, headers, tags, tenant } = jobChecks;
 const rootChecks: Checks<RootOptions> = { tolerance: (_, value) => toleranceProto(value), open: checkBoolean, priority };
 const batchChecks: Checks<BatchOptions> = { ...rootChecks, failFast: checkBoolean, concurrency: checkConcurrency };
-const workflowChecks: Checks<WorkflowOptions> = { ...rootChecks, ...uniqueChecks, runAt, headers, tags };
+const workflowChecks: Checks<WorkflowOptions> = { ...rootChecks, ...uniqueChecks, runAt, headers, tags, tenant };
 
 /** Returns an empty workflow. Its name appears in lists of runs, and can be used as a filter. */
 export function workflow(name: string, options: WorkflowOptions = {}): Workflow {
