@@ -30,7 +30,7 @@ const orderHandler = Order.handle(async (f, { id, items }) => {
   }
 });
 
-if (!process.env.DATABASE_URL) throw new Error('set DATABASE_URL to the URL of Postgres that "heddle engine dev" prints');
+if (!process.env.DATABASE_URL) throw new Error('set DATABASE_URL to the URL of Postgres that "heddle dev" prints');
 const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL });
 pool.on("error", (error) => console.error("an idle connection to Postgres has failed:", error.message));
 await pool.query("CREATE TABLE IF NOT EXISTS orders (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, items text[] NOT NULL, run uuid)");
