@@ -1,6 +1,13 @@
 package dag
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
+
+// TakeBackLimit is the largest batch or addition in which a rerun takes back independent jobs, since one transaction
+// loads all of it. Beyond that, any job that is under way refuses the rerun.
+const TakeBackLimit = 200_000
 
 // The values of the argument newKeys.
 const (
@@ -11,6 +18,8 @@ const (
 // applyRerun repeats the event's Node and Members, with everything inside and after them. Unlike a retry with downstream,
 // it begins at their starts, and takes back the cancels of all that it reaches.
 func (d *decider) applyRerun(e *Event) error {
+	d.isRerun = true
+	defer func() { d.isRerun = false }()
 	var starts []nodeIndex
 	for id := range concat([]ID{e.Node}, e.Members) {
 		if node, loaded := d.require(id); loaded {
@@ -35,9 +44,9 @@ func (d *decider) applyRerun(e *Event) error {
 	}
 	d.resetFlows = d.resetFlows[:0]
 	d.markResetLater(e.WithReplaced)
-	affected := d.withoutMembersRestartedLater(d.downstreamNodes(starts, nil), starts)
+	affected := d.withoutMembersRestartedLater(d.nodesToRerun(starts, e.Only), starts)
 	for _, node := range affected {
-		if err := d.checkCanRestart(node, "a rerun"); err != nil {
+		if err := d.checkCanRestart(node, "a rerun"); err != nil && !d.canTakeBack(node) {
 			return err
 		}
 	}
@@ -62,6 +71,34 @@ func (d *decider) applyRerun(e *Event) error {
 	return nil
 }
 
+// canTakeBack reports whether a rerun may let a released job wait for its dependencies again.
+func (d *decider) canTakeBack(node nodeIndex) bool {
+	return d.nodes[node].isUnderWay() && !d.hadAttempt(node)
+}
+
+// mayTakeBackMembers reports whether a rerun needs all members of a batch, because later steps reset only finished ones.
+// If one is running, the rerun is refused without them.
+func (d *decider) mayTakeBackMembers(batch nodeIndex) bool {
+	n := &d.nodes[batch]
+	hasWaitingMembers := n.Released && n.openMembers() > 0 && n.Total <= TakeBackLimit
+	if !d.isRerun || !hasWaitingMembers || d.hasMark(batch, markResetsLater) || n.PendingReset.Exists() {
+		return false
+	}
+	return n.Total <= cmp.Or(d.region.ResetLimit, ResetLimit) || d.lastInside(ListRunning, batch, d.hasBegunWork) == Root
+}
+
+// hadAttempt reports whether a job or flow is running, or may have done work.
+func (d *decider) hadAttempt(node nodeIndex) bool {
+	n := &d.nodes[node]
+	switch {
+	case n.IsBatch || n.Wait:
+		return false
+	case n.hasBegunWork() || n.Begun || n.Outcome == Succeeded || n.SelfSkipped:
+		return true
+	}
+	return d.region.HadAttempt == nil || d.region.HadAttempt(n.ID)
+}
+
 // withoutMembersRestartedLater removes those starts from the affected nodes that ResetStep events will restart with their batch.
 func (d *decider) withoutMembersRestartedLater(affected, starts []nodeIndex) []nodeIndex {
 	isLeftToSteps := map[ID]bool{}
@@ -82,14 +119,15 @@ func (d *decider) withoutMembersRestartedLater(affected, starts []nodeIndex) []n
 	})
 }
 
-// replacedByRerun returns the nodes that a rerun drops, or a refusal if one of them is under way.
+// replacedByRerun returns the nodes that a rerun drops, or a refusal if one of them is under way and cannot be
+// taken back. If the event lists only some of them, one job that is under way stands for others.
 func (d *decider) replacedByRerun(e *Event) (replaced []nodeIndex, err error) {
 	for _, id := range e.Replaced {
 		node, loaded := d.require(id)
 		if !loaded {
 			continue
 		}
-		if n := &d.nodes[node]; n.isUnderWay() {
+		if n := &d.nodes[node]; n.isUnderWay() && (len(e.WithReplaced) > 0 || !d.canTakeBack(node)) {
 			return nil, refused("%s has not finished, and the rerun would add a duplicate of it; wait for it to finish, or cancel it", label(n))
 		}
 		replaced = append(replaced, node)
@@ -107,6 +145,8 @@ func (d *decider) checkCanRerun(node nodeIndex) error {
 		return refused("%s was left out (excluded permanently), so it cannot run again", label(n))
 	case n.State == Blocked:
 		return refused("%s has not started yet, so there is nothing to repeat", label(n))
+	case n.isUnderWay():
+		return refused("%s has not finished, and a rerun would start it again; wait until it finishes, or cancel it", label(n))
 	case !n.Released && n.Outcome == Cancelled:
 		return refused("%s was cancelled before it started; retry it instead", label(n))
 	case !n.Released:
@@ -117,25 +157,33 @@ func (d *decider) checkCanRerun(node nodeIndex) error {
 
 // repairEnclosingCall makes the rerun of a continuation inside a flow's batch a repair of that batch. A retry there may have
 // left the continuation out of date, and the only other way to repeat it is to repeat the whole batch.
-// It returns a refusal for any other node inside a flow.
 func (d *decider) repairEnclosingCall(node nodeIndex) error {
+	call, isNeeded, err := d.callToRepair(node)
+	if !isNeeded {
+		return err
+	}
+	return d.detach(call)
+}
+
+// callToRepair returns the batch that repairEnclosingCall has yet to detach, if there is one. It returns a refusal for
+// any other node inside a flow.
+func (d *decider) callToRepair(node nodeIndex) (call nodeIndex, isNeeded bool, err error) {
 	call, loaded := d.enclosingCall(node)
 	batch := &d.nodes[call]
 	if !loaded || !batch.Call {
-		return nil
+		return call, false, nil
 	}
-	parents, loaded := d.edgesIn(node)
-	switch {
+	switch parents, loaded := d.edgesIn(node); {
 	case !loaded:
-		return nil
 	case call == node || len(parents) == 0:
-		return refused("%s is inside flow %d, which may have acted on its outcome; rerun the flow, or retry the flow from one of its calls", label(&d.nodes[node]), batch.Batch)
+		err = refused("%s is inside %s, which may have acted on its outcome; rerun the flow, or retry the flow from one of its calls", label(&d.nodes[node]), label(&Node{ID: batch.Batch, Flow: true}))
 	case slices.Contains(d.repairs, batch.ID):
-		return nil
 	case batch.State != Ended && !batch.isDetached():
-		return refused("%s is inside %s, and flow %d is still waiting for that batch; rerun it when that batch has finished", label(&d.nodes[node]), label(batch), batch.Batch)
+		err = refused("%s is inside %s, and %s is still waiting for that batch; rerun it when that batch has finished", label(&d.nodes[node]), label(batch), label(&Node{ID: batch.Batch, Flow: true}))
+	default:
+		isNeeded = true
 	}
-	return d.detach(call)
+	return call, isNeeded, err
 }
 
 // isChangedByRerun reports whether a rerun resets a node that it reaches. The others only go on waiting, or stay out.

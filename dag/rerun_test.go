@@ -37,6 +37,26 @@ func rerunFollowsModel(intn intn) error {
 	return followsModelIn(intn, oneOf(intn, full, sparse, racing, stopping, everything), eventOrRerun)
 }
 
+// eventOrItemRepair is eventOrRerun with reruns of single items, and with the skips that the rules accept.
+func eventOrItemRepair(intn intn, sim *dagtest.Sim) (event dag.Event, start dag.ID) {
+	if intn(4) > 0 {
+		return eventOrRerun(intn, sim)
+	}
+	event = dag.Event{Kind: dag.Dismiss, Node: dag.ID(intn(len(sim.Nodes()))), Outcome: dag.Skipped}
+	if _, err := sim.Decide(event); err != nil || intn(3) == 0 {
+		return dag.Event{Kind: dag.Rerun, Node: event.Node, Only: true}, 0
+	}
+	return event, 0
+}
+
+func itemRepairsFollowModel(intn intn) error {
+	return followsModelIn(intn, oneOf(intn, full, sparse, racing, stopping, everything), eventOrItemRepair)
+}
+
+func survivesItemRepairsAmongResets(intn intn) error {
+	return retriesAmongCascadesIn(intn, oneOf(intn, sparseStopping, stopping, dagtest.Shape{Nodes: 12, Edges: 10}), eventOrItemRepair)
+}
+
 func resetsAgreeInSteps(intn intn) error { return cascadesAgreeIn(intn, sparse, eventOrRerun) }
 
 func survivesCommandsAmongResets(intn intn) error {
@@ -44,13 +64,16 @@ func survivesCommandsAmongResets(intn intn) error {
 }
 
 // rerun is the model's form of the event, for graphs to which no job has added nodes.
-func (m *model) rerun(starts []dag.ID) bool {
+func (m *model) rerun(starts []dag.ID, only bool) bool {
 	for _, id := range starts {
-		if n := &m.nodes[id]; !n.released || n.leftOut && !n.def.IsBatch {
+		if n := &m.nodes[id]; !n.released || (!n.def.IsBatch && (n.leftOut || (!n.def.Wait && n.outcome == dag.None))) {
 			return false
 		}
 	}
 	affected, _ := m.reach(starts, false)
+	if only {
+		affected = m.reachInItems(starts)
+	}
 	var restarting []dag.ID
 	for _, i := range affected {
 		n := &m.nodes[i]
@@ -58,7 +81,7 @@ func (m *model) rerun(starts []dag.ID) bool {
 		if staysOut || !n.released && n.outcome == dag.None {
 			continue
 		}
-		if !n.def.IsBatch && !n.def.Wait && n.outcome == dag.None {
+		if !n.def.IsBatch && !n.def.Wait && n.outcome == dag.None && n.hadAttempt {
 			return false
 		}
 		for at := n.def.Batch; at != dag.NoBatch; at = m.nodes[at].def.Batch {
@@ -76,9 +99,25 @@ func (m *model) rerun(starts []dag.ID) bool {
 	}
 	m.closeOver(reset)
 	m.afterRepair(reset, nil)
-	m.holdBack(reset, starts, false)
+	m.holdBack(reset, starts, only)
 	m.settle()
 	return true
+}
+
+// reachInItems is reach from some starts, each without the edges that leave its item.
+func (m *model) reachInItems(starts []dag.ID) (reached []dag.ID) {
+	edges := m.edges
+	defer func() { m.edges = edges }()
+	for _, start := range starts {
+		item := start
+		if def := m.nodes[start].def; !def.IsBatch {
+			item = def.Batch
+		}
+		m.edges = slices.DeleteFunc(slices.Clone(edges), func(e dag.Edge) bool { return !m.inside(e.Parent, item) || !m.inside(e.Child, item) })
+		nodes, _ := m.reach([]dag.ID{start}, false)
+		reached = append(reached, nodes...)
+	}
+	return slices.Compact(slices.Sorted(slices.Values(reached)))
 }
 
 // pipeline plays a graph whose jobs compute results from their inputs, and add further jobs. What a job does depends only
@@ -135,6 +174,9 @@ func (p *pipeline) work(intn intn) error {
 
 func (p *pipeline) run(job dag.ID) error {
 	p.runs[job]++
+	if err := p.sim.Start(job); err != nil {
+		return err
+	}
 	if err := p.addJobs(job); err != nil {
 		return err
 	}

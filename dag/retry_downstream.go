@@ -5,7 +5,7 @@ import "slices"
 // resetDownstream blocks every released node again that may have started because of a node in
 // d.reopened. It returns a refusal if one of them is still running or being started.
 func (d *decider) resetDownstream() error {
-	downstream := d.downstreamNodes(nil, slices.Concat(d.reopened, d.retriedLater))
+	downstream := d.downstreamNodes(nil, slices.Concat(d.reopened, d.retriedLater), Root)
 	for _, node := range downstream {
 		if !d.nodes[node].restartsWithDownstream() {
 			continue
@@ -71,8 +71,8 @@ func (n *Node) isUnderWay() bool { return !n.IsBatch && !n.Wait && n.State == Re
 // downstreamNodes returns the nodes whose start can be reached from the starts of some nodes and the ends of others.
 // An end leads to the starts of the node's children, and to the end of its batch.
 // A start leads to the node's own end, and to the starts of its members.
-// It omits replaced nodes, and the independent members of the batches that it gives markResetsLater.
-func (d *decider) downstreamNodes(fromStarts, fromEnds []nodeIndex) []nodeIndex {
+// It does not leave the batch within. It omits replaced nodes, and the independent members of the batches that it gives markResetsLater.
+func (d *decider) downstreamNodes(fromStarts, fromEnds []nodeIndex, within ID) []nodeIndex {
 	type visit struct {
 		node    nodeIndex
 		isStart bool
@@ -112,8 +112,13 @@ func (d *decider) downstreamNodes(fromStarts, fromEnds []nodeIndex) []nodeIndex 
 			}
 			continue
 		}
+		if n.ID == within {
+			continue
+		}
 		for edge := range concat(d.edgesOut(v.node)) {
-			reachStart(edge.Child)
+			if child, loaded := d.require(edge.Child); loaded && d.liesInside(child, within) {
+				reachStart(edge.Child)
+			}
 		}
 		if n.Batch != NoBatch && n.Batch != Root && !n.isDetached() {
 			if batch, loaded := d.require(n.Batch); loaded {

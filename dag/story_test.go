@@ -28,6 +28,8 @@ func (s *story) note(e dag.Event, start dag.ID) {
 	case e.Kind == dag.Report:
 		ends := map[dag.Outcome]string{dag.Succeeded: "+", dag.Failed: "-", dag.Skipped: "~", dag.Cancelled: "(cancelled)"}
 		move = fmt.Sprintf("%d%s", e.Node, ends[e.Outcome])
+	case e.Only || e.Outcome == dag.Skipped:
+		move = fmt.Sprintf("%s:%d", map[dag.Kind]string{dag.Rerun: "o", dag.Dismiss: "k"}[e.Kind], e.Node)
 	case e.Force || e.Downstream:
 		move = strings.ToUpper(move)
 	}

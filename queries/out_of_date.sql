@@ -5,12 +5,12 @@
 SELECT r.id::uuid FROM unnest(@ids::uuid[]) r (id)
  WHERE EXISTS (SELECT FROM workflows w WHERE w.id = r.id OFFSET 0)
    AND EXISTS (SELECT FROM (SELECT r.id AS run UNION ALL (SELECT i.target FROM run_waits i WHERE i.workflow_id = r.id OFFSET 0)) t
-                WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = t.run AND a.action IN ('retry', 'rerun', 'dismiss') OFFSET 0) OFFSET 0);
+                WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = t.run AND a.action IN ('retry', 'rerun', 'dismiss', 'skip') OFFSET 0) OFFSET 0);
 
 -- name: MayBeOutOfDate :one
 -- Whether a job is a wait for another run, or has a parent in a repaired run.
 SELECT (EXISTS (SELECT FROM run_waits w WHERE w.workflow_id = @id AND w.node = @node::int4)
-     OR EXISTS (SELECT FROM audit a WHERE a.workflow_id = @id AND a.action IN ('retry', 'rerun', 'dismiss'))
+     OR EXISTS (SELECT FROM audit a WHERE a.workflow_id = @id AND a.action IN ('retry', 'rerun', 'dismiss', 'skip'))
     AND EXISTS (SELECT FROM edges e WHERE e.workflow_id = @id AND e.child = @node::int4))::bool;
 
 -- name: RecentlyRepairedRuns :many
@@ -18,7 +18,7 @@ SELECT (EXISTS (SELECT FROM run_waits w WHERE w.workflow_id = @id AND w.node = @
 SELECT r.workflow_id::uuid
   FROM (SELECT a.workflow_id, max(a.at) AS at FROM audit a
          WHERE a.action NOT IN ('append', 'signal', 'signal not taken', 'signal dropped') AND a.at > now() - interval '1 day'
-           AND a.action IN ('retry', 'rerun', 'dismiss')
+           AND a.action IN ('retry', 'rerun', 'dismiss', 'skip')
          GROUP BY a.workflow_id ORDER BY 2 DESC OFFSET 0) r
  WHERE EXISTS (SELECT FROM workflows w WHERE w.id = r.workflow_id OFFSET 0)
  ORDER BY r.at DESC LIMIT @max_rows::int4;
@@ -159,7 +159,7 @@ SELECT w.node, ended.finished_at, w.target::uuid AS target,
   FROM (SELECT i.node, i.target, i.target_node, i.path FROM run_waits i WHERE i.workflow_id = @id OFFSET 0) w
  CROSS JOIN LATERAL (SELECT f.finished_at FROM finished_jobs f
                       WHERE f.workflow_id = @id AND f.node = w.node AND f.outcome + 0 = OutcomeSucceeded() AND coalesce(f.flags, 0) & (FlagReplaced() | FlagCall()) = 0 LIMIT 1) ended
- WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = w.target AND a.action IN ('retry', 'rerun', 'dismiss') AND a.at > ended.finished_at OFFSET 0)
+ WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = w.target AND a.action IN ('retry', 'rerun', 'dismiss', 'skip') AND a.at > ended.finished_at OFFSET 0)
  LIMIT @max_rows::int4;
 
 -- name: DetachedCalls :many

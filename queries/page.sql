@@ -141,7 +141,7 @@ SELECT a.id, COALESCE(a.node, 0)::int4 AS node, a.at, a.action, COALESCE(a.note,
 -- What was done to a job; to what is around it, if that concerns its members, up
 -- to a time; and the append that may have added it.
 (SELECT a.id, COALESCE(a.node, 0)::int4 AS node, a.at, a.action, COALESCE(a.note, '')::text AS note, COALESCE(a.author, '')::text AS author FROM audit a
-  WHERE a.workflow_id = @workflow_id AND a.node = @node::int4 AND a.action IN ('retry', 'rerun', 'cancel', 'force cancel', 'dismiss', 'leave out', 'give up', 'run now', 'signal', 'reject', 'marked', 'dismiss mark', 'waive undo', 'replace answer')
+  WHERE a.workflow_id = @workflow_id AND a.node = @node::int4 AND a.action IN ('retry', 'rerun', 'cancel', 'force cancel', 'dismiss', 'skip', 'leave out', 'give up', 'run now', 'signal', 'reject', 'marked', 'dismiss mark', 'waive undo', 'replace answer')
   ORDER BY a.id DESC LIMIT @max_rows)
 UNION ALL
 (SELECT a.id, COALESCE(a.node, 0), a.at, a.action, COALESCE(a.note, ''), COALESCE(a.author, '') FROM audit a

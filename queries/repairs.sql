@@ -125,3 +125,13 @@ UPDATE calls SET answer = @answer WHERE workflow_id = @id AND node = @flow AND c
 SELECT c.answer FROM batches b
  CROSS JOIN LATERAL (SELECT i.answer FROM calls i WHERE i.workflow_id = b.workflow_id AND i.node = b.parent AND i.child = b.node OFFSET 0) c
  WHERE b.workflow_id = @id AND b.node = @batch AND c.answer IS NOT NULL;
+
+-- name: JobsWithSteps :many
+-- Those of some jobs that have a stored step. See internal/payload/failedstep for chr(21).
+SELECT r.node::int4 AS node FROM (SELECT unnest(@nodes::int4[]) AS node) r
+ WHERE EXISTS (SELECT FROM steps s WHERE s.workflow_id = @id AND s.node = r.node AND ascii(s.name) <> 21 OFFSET 0);
+
+-- name: SetSkipReasons :exec
+UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), error = @reason::text, error_codes = ''
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
+ WHERE f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node;

@@ -24,7 +24,7 @@ SELECT w.workflow_id, w.node, w.life, w.open, w.found, coalesce(w.target, '00000
        EXISTS (SELECT FROM operations o
                 WHERE o.finished_at IS NULL AND o.changed > coalesce(cardinality(o.tried_ids), 0)
                   AND (o.cursor <> 'in turn' OR EXISTS (SELECT FROM operation_turns t WHERE t.operation_id = o.id AND t.workflow_id = w.target OFFSET 0))
-                  AND EXISTS (SELECT FROM audit a WHERE a.workflow_id = r.id AND a.action IN ('retry', 'rerun', 'dismiss') AND a.at >= o.created_at OFFSET 0)
+                  AND EXISTS (SELECT FROM audit a WHERE a.workflow_id = r.id AND a.action IN ('retry', 'rerun', 'dismiss', 'skip') AND a.at >= o.created_at OFFSET 0)
                OFFSET 0)::bool AS is_being_repaired
   FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
   LEFT JOIN LATERAL (SELECT j.state, j.run_at FROM jobs j WHERE j.workflow_id = r.id AND j.node = r.node OFFSET 0) job ON true
@@ -236,5 +236,5 @@ SELECT r.id::uuid FROM unnest(@ids::uuid[]) r (id)
                           WHERE i.workflow_id = r.id AND i.node = w.node AND i.workflow_id BETWEEN @first::uuid AND @last::uuid
                             AND i.outcome + 0 = OutcomeCancelled() AND i.error IS NOT NULL LIMIT 1) f
      WHERE EXISTS (SELECT FROM workflows t WHERE t.id = w.target AND t.outcome + 0 = OutcomeFailed() OFFSET 0)
-        OR EXISTS (SELECT FROM audit a WHERE a.workflow_id = w.target AND a.action IN ('retry', 'rerun', 'dismiss') AND a.at > f.finished_at OFFSET 0)
+        OR EXISTS (SELECT FROM audit a WHERE a.workflow_id = w.target AND a.action IN ('retry', 'rerun', 'dismiss', 'skip') AND a.at > f.finished_at OFFSET 0)
     OFFSET 0);

@@ -253,9 +253,11 @@ var obstacles = map[int]obstacle{
 		remedy: `start an engine of this release, pause the queues and schedules that must not run, and run "heddle cluster resume"`,
 	},
 	68: {
-		// The encoded request begins with its ID, and its action follows. The previous release knows the actions up to 8.
-		query:  `SELECT id AS workflow_id FROM operations WHERE finished_at IS NULL AND substr(request, get_byte(request || '\x0000', 1) + 4, 1) > '\x08'`,
-		what:   "bulk moves or reruns are unfinished, and the previous release would take them for retries",
+		// The encoded request begins with its ID, and its action follows. The previous release knows the actions up to 8,
+		// and not the option skip of action 3, whose encoding is 80 01 01.
+		query: `SELECT id AS workflow_id FROM operations, substr(request, get_byte(request || '\x0000', 1) + 4, 1) action
+			WHERE finished_at IS NULL AND (action > '\x08' OR action = '\x03' AND position('\x800101'::bytea IN request) > 0)`,
+		what:   "bulk moves, reruns or skips are unfinished, and the previous release would take them for retries or dismissals",
 		remedy: `start an engine of this release, and let them finish or run "heddle operation stop"`,
 	},
 	typedValuesVersion: {

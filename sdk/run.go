@@ -454,7 +454,7 @@ func (c *Client) logCancelNotes(notes []string, attrs ...any) {
 	}
 }
 
-// DismissOptions are the settings of [Run.Dismiss]. Several options are merged from left to right.
+// DismissOptions are the settings of [Run.Dismiss] and [Run.Skip]. Several options are merged from left to right.
 type DismissOptions struct {
 	// Despite is as in [RetryOptions].
 	Despite []string
@@ -462,7 +462,7 @@ type DismissOptions struct {
 
 // Dismiss marks a failed or cancelled job as succeeded. The result is encoded as JSON and becomes the job's result; nil
 // or None means no result. The note, of at most 8 KiB, is stored. A dismissed flow keeps its compensation status; see
-// [Run.DismissMark].
+// [Run.DismissMark]. To give up an item without starting its later jobs, use [Run.Skip].
 //
 // The job's failure handlers are skipped if they are still waiting to run; the client logs a warning that names them.
 // A batch of handlers that the failure has already started continues.
@@ -490,14 +490,18 @@ func (r *Run) Dismiss(ctx context.Context, path string, result any, note string,
 			return invalid(fmt.Errorf("result: %w", err))
 		}
 	}
+	return r.dismiss(ctx, "dismiss", &heddlev1.DismissRequest{Path: path, Result: body, Note: note, Despite: o.Despite})
+}
+
+// dismiss completes a request with the run and the calling job, and sends it.
+func (r *Run) dismiss(ctx context.Context, op string, req *heddlev1.DismissRequest) error {
 	c, err := r.client()
 	if err != nil {
 		return err
 	}
-	return r.callForPaths(ctx, "dismiss", rpc.OnceOnly, []string{path}, func(ctx context.Context, e *rpc.Engine, path string) error {
-		res, err := messageOf(rpc.API(e).Workflows.Dismiss(ctx, connect.NewRequest(&heddlev1.DismissRequest{
-			WorkflowId: r.id, Path: path, Result: body, Note: note, Despite: o.Despite, Lease: r.leaseOfCaller(ctx),
-		})))
+	return r.callForPaths(ctx, op, rpc.OnceOnly, []string{req.GetPath()}, func(ctx context.Context, e *rpc.Engine, path string) error {
+		req.WorkflowId, req.Path, req.Lease = r.id, path, r.leaseOfCaller(ctx)
+		res, err := messageOf(rpc.API(e).Workflows.Dismiss(ctx, connect.NewRequest(req)))
 		for _, warning := range res.GetNotes() {
 			c.cfg.Logger.Warn("the dismissal affects other work", "workflow", r.id, "note", warning)
 		}

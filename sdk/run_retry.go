@@ -109,10 +109,14 @@ func (c *Client) logRetryNote(note string, isRecommended bool, attrs ...any) {
 	c.cfg.Logger.With(attrs...).Warn("the retry may not do what you expect", "note", note)
 }
 
-// RerunOptions change a job that [Run.Rerun] repeats.
+// RerunOptions are the settings of [Run.Rerun].
 type RerunOptions struct {
 	// Args replace the arguments of the job or flow at the path. They are encoded as JSON. If nil, it keeps its arguments.
 	Args any
+	// Only repeats one item alone: the job at the path and the work that follows it inside its own batch or, if the path
+	// names a batch, that batch. Later work that has succeeded is not repeated, and is listed in [Status.OutOfDate].
+	// Unfinished later work behaves as after [Run.Retry].
+	Only bool
 }
 
 // Rerun runs the job or batch at path again, even if it succeeded, along with everything inside it and downstream of
@@ -126,9 +130,9 @@ type RerunOptions struct {
 // Inside a flow, you can rerun only a node of a [Flow.Batch] that depends on another node of that batch, such as a
 // subtotal. The flow keeps the batch's original result.
 //
-// Rerun returns ErrRefused for any other node inside a flow, if the node has not run, or if any affected job (or a job
-// that it added) is in progress. As with [Run.Retry], the client does not resend the request if the response
-// is lost.
+// Rerun returns ErrRefused for any other node inside a flow, if the node has not run, or if an affected job (or a job
+// that it added) is unfinished and has had an attempt. A waiting job that has had none waits for its dependencies
+// again. As with [Run.Retry], the client does not resend the request if the response is lost.
 func (r *Run) Rerun(ctx context.Context, path string, opts ...RerunOptions) (int, error) {
 	c, err := r.client()
 	if err != nil {
@@ -137,15 +141,19 @@ func (r *Run) Rerun(ctx context.Context, path string, opts ...RerunOptions) (int
 	if len(opts) > 1 {
 		return 0, invalid(errors.New("rerun: several RerunOptions are given; give at most one"))
 	}
+	var o RerunOptions
+	if len(opts) == 1 {
+		o = opts[0]
+	}
 	var args []byte
-	if len(opts) == 1 && opts[0].Args != nil {
-		args, err = encode(opts[0].Args)
+	if o.Args != nil {
+		args, err = encode(o.Args)
 		if err != nil {
 			return 0, invalid(fmt.Errorf("rerun: Args: %w", err))
 		}
 	}
 	return call(ctx, c, "rerun", rpc.OnceOnly, func(ctx context.Context, e *rpc.Engine, _ int) (int, error) {
-		res, err := rpc.API(e).Workflows.Rerun(ctx, connect.NewRequest(&heddlev1.RerunRequest{WorkflowId: r.id, Path: path, Args: args}))
+		res, err := rpc.API(e).Workflows.Rerun(ctx, connect.NewRequest(&heddlev1.RerunRequest{WorkflowId: r.id, Path: path, Args: args, Only: o.Only}))
 		if err != nil {
 			return 0, err
 		}

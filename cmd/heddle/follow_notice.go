@@ -116,7 +116,7 @@ func (f *follower) sayIfHeld(ctx context.Context, b *heddlev1.Batch) {
 		lines = append(lines, "    "+warning)
 	}
 	lines = append(lines,
-		"  to continue without them:      "+f.p.commandLine("dismiss", id),
+		"  to continue without them:      "+f.p.commandLine("dismiss", id, "--skip"),
 		"  to skip downstream jobs:       "+f.p.commandLine("give-up", id),
 	)
 	for _, note := range giveUpNotes(ctx, f.e, &heddlev1.GiveUpRequest{WorkflowId: f.last.node.workflow, Node: b.GetNode()}) {

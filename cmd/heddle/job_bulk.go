@@ -42,8 +42,8 @@ type change struct {
 	onlyJobs bool
 	// prepare checks the flags, and may choose another action.
 	prepare func() error
-	// findIDs, if set, replaces the arguments with ids, for a change that has no operation.
-	findIDs func(ctx context.Context, args []string) ([]string, error)
+	// checkArgs, if set, checks the IDs or search terms before they are looked up.
+	checkArgs func(args []string) error
 	// checkCallPath is called if the path of an id leads to no node. It returns nil if the path may name a call of a flow.
 	checkCallPath func(missing error) error
 	// name is that of the command, and noun is what it changes. If empty, they are the verb and "job".
@@ -62,6 +62,8 @@ type change struct {
 	recommended       bool
 	skipInDoubt       bool
 	includeOmitted    bool
+	skip              bool
+	only, unstarted   bool
 	despite           []string
 	tryFirst          int32
 	fromCall          string
@@ -194,8 +196,9 @@ func (c *change) run(ctx context.Context, args []string) error {
 	return err
 }
 
+// isRetry reports whether the change is a retry or a rerun.
 func (c *change) isRetry() bool {
-	return c.action == heddlev1.Action_ACTION_RETRY || c.action == heddlev1.Action_ACTION_RETRY_FROM
+	return c.action == heddlev1.Action_ACTION_RETRY || c.action == heddlev1.Action_ACTION_RETRY_FROM || c.action == heddlev1.Action_ACTION_RERUN
 }
 
 // confirmCount asks whether so many jobs are to be changed.
@@ -214,10 +217,8 @@ func (c *change) makePlan(ctx context.Context, args []string) (*changePlan, erro
 			return nil, usageErrorf("--state: %s jobs cannot be %s; use %s", stateName(s), c.pastTense, strings.Join(mapped(c.allowedStates, stateName), ", "))
 		}
 	}
-	if c.findIDs != nil {
-		var err error
-		args, err = c.findIDs(ctx, args)
-		if err != nil {
+	if c.checkArgs != nil {
+		if err := c.checkArgs(args); err != nil {
 			return nil, err
 		}
 	}
@@ -239,7 +240,7 @@ func (c *change) makePlan(ctx context.Context, args []string) (*changePlan, erro
 	if err != nil {
 		return nil, err
 	}
-	if c.isRetry() && len(args) == 1 && strings.HasPrefix(f.GetTag(), series.Tag("")) {
+	if c.verb == "retry" && len(args) == 1 && strings.HasPrefix(f.GetTag(), series.Tag("")) {
 		// A search cannot retry the jobs of a cancelled run, so the runs of a series are retried by their IDs.
 		ids, err := runsToRetry(ctx, c.e, f.GetTag())
 		if err != nil {

@@ -21,7 +21,7 @@ func (c *change) runOperations(ctx context.Context, pl *changePlan) error {
 		req := &heddlev1.OperationServiceStartRequest{
 			Id: newID(), Action: c.action, Selection: selections[i], Note: c.note, Downstream: c.downstream, Force: c.force, TryFirst: c.tryFirst,
 			FromCall: c.fromCall, Signal: c.signal, ValueJson: c.valueJSON, Recommended: c.recommended, SkipInDoubt: c.skipInDoubt,
-			IncludeOmitted: c.includeOmitted, Despite: c.despite, Move: c.move,
+			IncludeOmitted: c.includeOmitted, Despite: c.despite, Move: c.move, Skip: c.skip, Only: c.only, Unstarted: c.unstarted,
 		}
 		op, err := c.startOperation(ctx, req)
 		if err != nil {
@@ -66,7 +66,7 @@ func (c *change) awaitOperation(ctx context.Context, op *heddlev1.Operation) (*h
 			text += "; waiting for the first jobs to finish"
 		}
 		if op.GetInTurn() {
-			text += "; runs of the same schedule are retried one at a time"
+			text += "; runs of the same schedule are repaired one at a time"
 		}
 		line.Show(text)
 		if err := pace.Sleep(ctx, wait); err != nil {
@@ -109,7 +109,7 @@ func (c *change) reportOperations(all []*heddlev1.Operation, missingDespite []st
 	case changed > 0 || passedOver == 0:
 	case c.action == heddlev1.Action_ACTION_RETRY:
 		faults = append(faults, errors.New("nothing was retried; if the jobs are in a cancelled workflow or batch, retry the workflow or batch by its ID"))
-	case c.fromCall != "" || c.signal != "" || c.action == heddlev1.Action_ACTION_DISMISS:
+	case c.fromCall != "" || c.signal != "" || c.action == heddlev1.Action_ACTION_DISMISS || c.action == heddlev1.Action_ACTION_RERUN:
 		faults = append(faults, errors.New("nothing was changed"))
 	}
 	text := c.pastTense + " " + howMany(changed, cmp.Or(c.noun, "job"))

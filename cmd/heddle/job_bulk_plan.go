@@ -175,6 +175,7 @@ func (c *change) countSelections(ctx context.Context, pl *changePlan) (*heddlev1
 		req := &heddlev1.OperationServiceCountRequest{
 			Action: c.action, Selection: sel, Force: c.force, Downstream: c.downstream, FromCall: c.fromCall, Signal: c.signal,
 			Recommended: c.recommended, SkipInDoubt: c.skipInDoubt, IncludeOmitted: c.includeOmitted, Despite: c.despite, Move: c.move,
+			Skip: c.skip, Only: c.only, Unstarted: c.unstarted,
 		}
 		if !pl.usesOperations && c.action == heddlev1.Action_ACTION_CANCEL {
 			req.CancelledNode = pl.nodeOfSelection[sel]

@@ -23,7 +23,7 @@ type dismissal struct {
 
 func (p *program) dismissCommand() *cobra.Command {
 	d := &dismissal{change: change{p: p, action: heddlev1.Action_ACTION_DISMISS, verb: "dismiss", pastTense: "dismissed", allowedStates: failedOrCancelled, defaultStates: failedOrCancelled[:1], onlyJobs: true}}
-	d.prepare = d.checkResult
+	d.prepare = d.checkFlags
 	d.checkCallPath = d.requireResult
 	d.buildRequest = d.dismissRequest
 	d.sendRequest = d.send
@@ -44,12 +44,16 @@ func (p *program) dismissCommand() *cobra.Command {
 		return nil
 	}
 	cmd := d.completeCommand(&cobra.Command{
-		Short: "treat failed jobs as succeeded, or unblock a stuck flow",
+		Short: "treat failed jobs as succeeded or skipped, or unblock a stuck flow",
 		Long: `Treats failed jobs as succeeded without running them again, so that the jobs that depend on them can
 continue. The ID of a batch or workflow selects its failed jobs. To include cancelled jobs, add
 --state failed,cancelled. The admin page calls this "Count as succeeded".
 
-Such a selection omits producers, because their batches would succeed without the missing jobs. To
+With --skip, the jobs end as if their handlers had skipped them instead. The jobs that need their
+success never start, and the run continues without those items. The admin page calls this "Skip this
+item". It is refused while a job that handles the failure is unfinished or has failed.
+
+A selection omits producers, because their batches would succeed without the missing jobs. To
 dismiss one, pass its own path or ID, or add --include-omitted.
 
 On-failure jobs that are still waiting to run after a dismissed job are skipped. While one is
@@ -62,19 +66,28 @@ child or Map job, pass the path of that call and a new result in --result. If th
 because undo functions are missing from its code, pass the flow's ID. The flow then runs only the
 undo functions that it still has.`,
 		Example: `heddle dismiss 01a28975-77c2/welcome --note 'sent by hand'
+heddle dismiss 01a28975-77c2/customers/42 --skip
 heddle dismiss kind:smtp 'error:no such user'
 heddle dismiss 01a28975-6c14/invoice --result '"invoices/17.pdf"'`,
 		SuggestFor: []string{"skip", "ignore", "resolve", "waive"},
 	})
 	cmd.Flags().StringVar(&d.result, "result", "", "the result of the job or step, as `JSON`")
+	cmd.Flags().BoolVar(&d.skip, "skip", false, "count the jobs as skipped, so that the jobs after them never start")
 	cmd.Flags().BoolVar(&d.includeOmitted, "include-omitted", false, "also dismiss the selected producers")
 	d.addDespiteFlag(cmd)
 	return cmd
 }
 
-func (d *dismissal) checkResult() error {
-	if d.result != "" && !json.Valid([]byte(d.result)) {
+func (d *dismissal) checkFlags() error {
+	switch {
+	case d.result != "" && !json.Valid([]byte(d.result)):
 		return usageErrorf(`--result: %.100q is not JSON; put a string in double quotes, as in '"paid"'`, d.result)
+	case d.skip && d.result != "":
+		return usageErrorf("a skipped job has no result; use --skip or --result, not both")
+	case d.skip && d.includeOmitted:
+		return usageErrorf("a producer cannot be skipped; use --skip or --include-omitted, not both")
+	case d.skip:
+		d.verb, d.pastTense, d.checkCallPath = "skip", "skipped", nil
 	}
 	return nil
 }
@@ -88,7 +101,7 @@ func (d *dismissal) requireResult(notFound error) error {
 }
 
 func (d *dismissal) dismissRequest(_ context.Context, s snapshot) (*heddlev1.PlannedCommand, error) {
-	req := &heddlev1.DismissRequest{WorkflowId: s.node.workflow, Path: s.callPath, Note: d.note, ResultJson: d.result, Despite: d.despite}
+	req := &heddlev1.DismissRequest{WorkflowId: s.node.workflow, Path: s.callPath, Note: d.note, ResultJson: d.result, Despite: d.despite, Skip: d.skip}
 	if s.callPath == "" {
 		req.Node = s.jobNode().number
 	}
@@ -98,6 +111,9 @@ func (d *dismissal) dismissRequest(_ context.Context, s snapshot) (*heddlev1.Pla
 // send dismisses a job, a step or a job of a Map.
 func (d *dismissal) send(ctx context.Context, s snapshot, command *heddlev1.PlannedCommand) (proto.Message, string, error) {
 	text := "dismissed; it now counts as succeeded"
+	if d.skip {
+		text = "skipped; the jobs that need its success will not start"
+	}
 	switch {
 	case s.callPath != "":
 		text = "dismissed; the flow will use the result that you supplied"

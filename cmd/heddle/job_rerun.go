@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -17,9 +18,6 @@ import (
 	"github.com/heddle-io/heddle/internal/protocol/builtin"
 )
 
-// maxRerunsBySearch is how many jobs search words may select for a rerun. The command reads each of them.
-const maxRerunsBySearch = 1000
-
 // rerunChange is one run of heddle rerun. It shares the flags for arguments and for waiting with heddle retry.
 type rerunChange struct {
 	retryChange
@@ -28,10 +26,10 @@ type rerunChange struct {
 func (p *program) rerunCommand() *cobra.Command {
 	r := &rerunChange{}
 	r.change = change{
-		p: p, action: heddlev1.Action_ACTION_RETRY, verb: "rerun", pastTense: "rerun",
+		p: p, action: heddlev1.Action_ACTION_RERUN, verb: "rerun", pastTense: "rerun",
 		allowedStates: append([]heddlev1.State{heddlev1.State_STATE_SUCCEEDED}, failedOrCancelled...),
 	}
-	r.findIDs, r.review, r.afterwards = r.idsOfMatches, r.reviewPlan, r.followIfWaiting
+	r.checkArgs, r.review, r.afterwards = r.checkWords, r.reviewPlan, r.followIfWaiting
 	r.buildRequest, r.sendRequest = r.rerunRequest, r.send
 	cmd := r.completeCommand(&cobra.Command{
 		Short: "run a job, batch or workflow again, with everything downstream",
@@ -45,17 +43,25 @@ again.
 
 The command shows how many jobs of each kind would be repeated and, in a terminal, asks for
 confirmation. A script needs --yes if some of them are emails that may already have been delivered.
-You cannot rerun while one of the affected jobs is in progress. Inside a flow, you can rerun only a
-batch member that depends on other members, such as a subtotal.
+You cannot rerun while an affected job is unfinished and has had an attempt. Inside a flow, you can
+rerun only a batch member that depends on other members, such as a subtotal.
+
+With --only, the rerun stays inside the job's own batch, or inside the batch that you name. Later
+work that has succeeded is listed as out of date, and does not run again.
+
+With --unstarted, a job is omitted if a dependent job in its own batch has had an attempt. Use it
+in a paused run, to replace the results that nothing has used yet.
 
 If you select several runs of a schedule that does not allow overlap, they are repeated one at a
-time, oldest first. Keep the command running until the last run has started.`,
-		Example: `heddle rerun 01a28975-77c2/welcome
+time, oldest first. If you pass their IDs, keep the command running until the last run has started.`,
+		Example: `heddle rerun 01a28975-77c2/customers/42/send --only
 heddle rerun 01a28975-d9e4 --args '{"file": "fixed.csv"}' --wait
-heddle rerun workflow:01a28975-77c2 name:welcome --dry-run`,
+heddle rerun workflow:01a28975-77c2 kind:render --unstarted`,
 		SuggestFor: []string{"redo", "clear", "repeat"},
 	})
 	flags := cmd.Flags()
+	flags.BoolVar(&r.only, "only", false, "do not repeat the work after the job's own batch")
+	flags.BoolVar(&r.unstarted, "unstarted", false, "omit the jobs whose dependent jobs have had an attempt")
 	flags.BoolVar(&r.wait, "wait", false, `watch the run until it finishes, like "heddle watch"; needs exactly one ID`)
 	flags.StringArrayVar(&r.set, "set", nil, "change a field of the arguments, as `KEY=VALUE` or KEY:=JSON; needs the ID of one job")
 	flags.StringVar(&r.args, "args", "", "replace the arguments with this `JSON`; needs the ID of one job")
@@ -64,45 +70,22 @@ heddle rerun workflow:01a28975-77c2 name:welcome --dry-run`,
 	return cmd
 }
 
-// idsOfMatches returns the ids of the jobs that search words select. Ids, and "-", are returned as they are.
-func (r *rerunChange) idsOfMatches(ctx context.Context, args []string) ([]string, error) {
+func (r *rerunChange) checkWords(args []string) error {
 	isWord := func(arg string) bool { return arg != "-" && !search.IsID(arg) }
 	switch hasWords := slices.ContainsFunc(args, isWord); {
 	case r.all || len(args) == 0:
-		return nil, usageErrorf("heddle rerun needs an ID, or search terms such as kind:report created:7d")
+		return usageErrorf("heddle rerun needs an ID, or search terms such as kind:report created:7d")
 	case !hasWords && len(r.states) > 0:
-		return nil, usageErrorf("--state needs search terms; with an ID, the rerun always includes all nested and downstream jobs, in any state")
-	case !hasWords:
-		r.idsCameFromSearch = args[0] == "-"
-		return args, nil
+		return usageErrorf("--state needs search terms; with an ID, the rerun always includes all nested and downstream jobs, in any state")
 	}
-	filter, err := r.p.parseFilter(ctx, r.e, args, nil)
-	if err != nil {
-		return nil, err
-	}
-	var ids []string
-	err = r.eachJob(ctx, r.selectionFor(filter).GetFilter(), "jobs to rerun", func(j *heddlev1.Job) error {
-		neverStarted := j.GetState() == heddlev1.State_STATE_CANCELLED && j.GetAttempt() == 0 && j.GetQueue() != "" // only a wait has no queue
-		if !j.GetReplaced() && !j.GetLeftOut() && !neverStarted {
-			ids = append(ids, j.GetId())
-		}
-		if len(ids) > maxRerunsBySearch {
-			return fmt.Errorf("more than %d jobs match; name their batch or their run instead", maxRerunsBySearch)
-		}
-		return nil
-	})
-	if err == nil && len(ids) == 0 {
-		err = usageErrorf("no matching job has run and finished, so there is nothing to rerun; for jobs that never started, use heddle retry")
-	}
-	slices.Reverse(ids) // the list begins with the newest
-	r.states, r.idsCameFromSearch = nil, true
-	return ids, err
+	r.idsCameFromSearch = args[0] == "-"
+	return nil
 }
 
 func (r *rerunChange) reviewPlan(ctx context.Context, pl *changePlan) error {
 	changesArgs := r.args != "" || len(r.set) > 0
 	switch {
-	case len(pl.named) == 0:
+	case len(pl.named)+len(pl.selections) == 0:
 		return usageErrorf("standard input has no IDs")
 	case r.args != "" && len(r.set) > 0:
 		return usageErrorf("use --args or --set, not both")
@@ -114,20 +97,57 @@ func (r *rerunChange) reviewPlan(ctx context.Context, pl *changePlan) error {
 		return usageErrorf("--timeout needs --wait")
 	}
 	r.followsRun = true
+	if pl.usesOperations {
+		return r.reviewSearch(ctx, pl)
+	}
+	if !r.only || slices.ContainsFunc(pl.named, isJobOfRoot) {
+		pl.selections = nil
+	}
 	r.groupByRun(pl)
 	if changesArgs {
 		if err := r.reviewOtherArgs(ctx, pl.named[0]); err != nil {
 			return err
 		}
 	}
-	pl.selections = mapped(pl.named, func(s snapshot) *heddlev1.Selection { // a rerun may reach any row of its run
-		return r.selectionFor(&heddlev1.JobFilter{WorkflowId: &s.node.workflow})
-	})
-	if err := r.reviewFiles(ctx, pl); err != nil {
+	err := r.reviewRuns(ctx, pl)
+	pl.selections = nil // only the plans can count what a rerun repeats
+	return err
+}
+
+// isJobOfRoot reports whether a snapshot is of a job that is directly in its run.
+func isJobOfRoot(s snapshot) bool {
+	job, isJob := s.jobOrRun.(*heddlev1.Job)
+	return isJob && job.GetBatch() == 0
+}
+
+// maxRunsReviewed is how many runs of a search get the warnings that their IDs would.
+const maxRunsReviewed = 1000
+
+// reviewSearch is reviewPlan for search terms. It reviews the runs of the matching jobs.
+func (r *rerunChange) reviewSearch(ctx context.Context, pl *changePlan) error {
+	runs, isSeen := &changePlan{}, map[string]bool{}
+	err := r.eachJob(ctx, pl.selections[0].GetFilter(), "jobs to rerun", withSearchLimit(func(j *heddlev1.Job) error {
+		switch run := j.GetWorkflowId(); {
+		case isSeen[run]:
+		case len(isSeen) == maxRunsReviewed:
+			return errSearchLimit
+		default:
+			isSeen[run] = true
+			runs.named = append(runs.named, snapshot{node: node{run, j.GetNode()}})
+		}
+		return nil
+	}))
+	if errors.Is(err, errSearchLimit) {
+		r.p.say(fmt.Sprintf("only %s of the first matching jobs were checked for warnings about their files and schedules", howMany(int64(len(isSeen)), "run")))
+	} else if err != nil {
 		return err
 	}
-	pl.selections = nil // only the plans can count what a rerun repeats
-	return r.reviewRuns(ctx, pl)
+	if len(isSeen) == 0 {
+		return usageErrorf("no matching job has run and finished, so there is nothing to rerun; for jobs that never started, use heddle retry")
+	}
+	err = r.reviewRuns(ctx, runs)
+	pl.warnings = runs.warnings
+	return err
 }
 
 // groupByRun leaves one named node for each run. If they were rerun one by one, what follows them could start in between.
@@ -151,7 +171,16 @@ func (r *rerunChange) groupByRun(pl *changePlan) {
 }
 
 // reviewRuns says which times of schedules the runs are for, and warns of waits whose old results would be read again.
+// It checks the rows in the plan's selections against their files or, if there are none, all rows of the runs.
 func (r *rerunChange) reviewRuns(ctx context.Context, pl *changePlan) error {
+	if pl.selections == nil {
+		pl.selections = mapped(pl.named, func(s snapshot) *heddlev1.Selection {
+			return r.selectionFor(&heddlev1.JobFilter{WorkflowId: &s.node.workflow})
+		})
+	}
+	if err := r.reviewFiles(ctx, pl); err != nil {
+		return err
+	}
 	timesOf := map[string][]*timestamppb.Timestamp{}
 	for _, s := range pl.named {
 		res, err := r.e.Workflows.Get(ctx, connect.NewRequest(&heddlev1.GetRequest{WorkflowId: s.node.workflow}))
@@ -186,7 +215,10 @@ func (r *rerunChange) reviewRuns(ctx context.Context, pl *changePlan) error {
 }
 
 func (r *rerunChange) rerunRequest(ctx context.Context, s snapshot) (*heddlev1.PlannedCommand, error) {
-	request := &heddlev1.RerunRequest{WorkflowId: s.node.workflow, Node: s.node.numberOrRoot(), OtherNodes: r.otherNodes[s.node.workflow], Note: r.note}
+	request := &heddlev1.RerunRequest{
+		WorkflowId: s.node.workflow, Node: s.node.numberOrRoot(), OtherNodes: r.otherNodes[s.node.workflow], Note: r.note,
+		Only: r.only, Unstarted: r.unstarted,
+	}
 	if r.args != "" || len(r.set) > 0 {
 		var err error
 		request.ArgsJson, err = r.otherArgs(ctx, s)

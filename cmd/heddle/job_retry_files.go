@@ -33,7 +33,7 @@ type retriedRows struct {
 
 // repeatsSucceeded reports whether the change is a rerun.
 func (r *retryChange) repeatsSucceeded() bool {
-	return slices.Contains(r.allowedStates, heddlev1.State_STATE_SUCCEEDED)
+	return r.action == heddlev1.Action_ACTION_RERUN
 }
 
 func (r *retryChange) findRetriedRows(ctx context.Context, pl *changePlan) (*retriedRows, error) {

@@ -39,6 +39,9 @@ func verbAndState(op *heddlev1.Operation) (verb, state string) {
 	if op.GetAction() == heddlev1.Action_ACTION_RUN_NOW {
 		verb = "trigger"
 	}
+	if op.GetSkip() {
+		verb = "skip"
+	}
 	if op.GetForce() {
 		verb = "force-" + verb
 	}

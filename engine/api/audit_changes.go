@@ -150,6 +150,9 @@ func (c *auditedCall) recordCommand(request, response proto.Message) {
 	if cancel, ok := request.(*heddlev1.CancelRequest); ok && cancel.GetForce() {
 		act.Action = "force cancel"
 	}
+	if dismissal, ok := request.(*heddlev1.DismissRequest); ok && dismissal.GetSkip() {
+		act.Action = "skip"
+	}
 	if hold, ok := request.(*heddlev1.HoldRowsRequest); ok && hold.GetFree() {
 		act.Action = "free rows"
 	}

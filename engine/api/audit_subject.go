@@ -48,6 +48,9 @@ func subjectOf(request proto.Message) string {
 		subject = m.GetWorker()
 	case *heddlev1.OperationServiceStartRequest:
 		subject = strings.ToLower(strings.TrimPrefix(m.GetAction().String(), "ACTION_"))
+		if m.GetSkip() {
+			subject = "skip"
+		}
 	case *heddlev1.OperationServiceStopRequest:
 		subject = m.GetId()
 	case *heddlev1.ClusterServiceRemoveRequest:

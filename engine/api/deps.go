@@ -196,8 +196,8 @@ type Commands interface {
 	Cancel(ctx context.Context, id uid.Workflow, node dag.ID, force bool) (model.QueuedRuns, error)
 	// Retry runs failed or cancelled work again. The request must have at least one node.
 	Retry(ctx context.Context, id uid.Workflow, retry model.Retry) (model.Repaired, error)
-	// Rerun repeats nodes with all that follows them. Unless args is empty, it replaces the arguments.
-	Rerun(ctx context.Context, id uid.Workflow, nodes []dag.ID, args []byte) (model.Repaired, error)
+	// Rerun repeats nodes with the work that follows them.
+	Rerun(ctx context.Context, id uid.Workflow, rerun model.Rerun) (model.Repaired, error)
 	Dismiss(ctx context.Context, id uid.Workflow, dismissal model.Dismissal) (model.Repaired, error)
 	// DismissMark records that somebody has dealt with the open mark of a flow.
 	DismissMark(ctx context.Context, id uid.Workflow, node dag.ID) error

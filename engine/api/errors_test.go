@@ -28,7 +28,7 @@ import (
 // sentinels of the packages whose errors reach the handlers, by name. The test
 // below reads their source: a new one has to be entered here, and in the table.
 var sentinels = map[string]map[string]error{
-	"../../dag": {"ErrInvalid": dag.ErrInvalid, "ErrRefused": dag.ErrRefused},
+	"../../dag": {"ErrInvalid": dag.ErrInvalid, "ErrRefused": dag.ErrRefused, "ErrDependentStarted": dag.ErrDependentStarted},
 	"../model": {"ErrNotFound": model.ErrNotFound, "ErrAlreadyExists": model.ErrAlreadyExists, "ErrKeyTaken": model.ErrKeyTaken,
 		"ErrInvalid": model.ErrInvalid, "ErrRefused": model.ErrRefused, "ErrStale": model.ErrStale, "ErrDoubt": model.ErrDoubt, "ErrOutdated": model.ErrOutdated, "ErrChanged": model.ErrChanged,
 		"ErrDenied": model.ErrDenied, "ErrKeyBusy": model.ErrKeyBusy, "ErrBeingUpdated": model.ErrBeingUpdated, "ErrFlowLocked": model.ErrFlowLocked, "ErrMailboxFull": model.ErrMailboxFull, "ErrNotStarted": model.ErrNotStarted,

@@ -348,8 +348,8 @@ func (f *fake) LeftOutKeys(_ context.Context, _ uid.Workflow, keys []string) ([]
 	return keys, nil
 }
 
-func (f *fake) Rerun(ctx context.Context, _ uid.Workflow, nodes []dag.ID, args []byte) (model.Repaired, error) {
-	return model.Repaired{Jobs: 1}, f.ask(command{"rerun", nodes[0], len(args) > 0, access.Note(ctx)})
+func (f *fake) Rerun(ctx context.Context, _ uid.Workflow, rerun model.Rerun) (model.Repaired, error) {
+	return model.Repaired{Jobs: 1}, f.ask(command{"rerun", rerun.Nodes[0], len(rerun.Args) > 0, access.Note(ctx)})
 }
 
 func (f *fake) GiveUp(ctx context.Context, _ uid.Workflow, node dag.ID) error {

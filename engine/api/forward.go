@@ -45,7 +45,8 @@ var (
 	errCannotMove   = errors.New("the leader runs an earlier release, which cannot move jobs; finish the upgrade, and then repeat the move")
 )
 
-// checkForOldLeader refuses a call that retries, dismisses, reruns or moves jobs, singly or in bulk.
+// checkForOldLeader refuses a call that retries, dismisses, reruns or moves jobs, singly or in bulk. It also refuses
+// a dry run with an option that the leader would ignore.
 func checkForOldLeader(r *http.Request, body []byte, maxBytes int) error {
 	switch r.URL.Path {
 	case rpc.WorkflowServiceRetryProcedure, rpc.WorkflowServiceDismissProcedure, rpc.WorkflowServiceRerunProcedure, rpc.JobServiceRetryWithProcedure:
@@ -58,8 +59,17 @@ func checkForOldLeader(r *http.Request, body []byte, maxBytes int) error {
 			return errUnsafeLeader
 		}
 	case rpc.OperationServiceCountProcedure:
-		if decodeCall[heddlev1.OperationServiceCountRequest](r, body, maxBytes).GetAction() == heddlev1.Action_ACTION_MOVE {
+		switch count := decodeCall[heddlev1.OperationServiceCountRequest](r, body, maxBytes); {
+		case count.GetAction() == heddlev1.Action_ACTION_MOVE:
 			return errCannotMove
+		case count.GetAction() == heddlev1.Action_ACTION_RERUN || count.GetSkip():
+			return errUnsafeLeader
+		}
+	case rpc.OperationServicePlanProcedure:
+		for _, c := range decodeCall[heddlev1.OperationServicePlanRequest](r, body, maxBytes).GetCommands() {
+			if c.GetDismiss().GetSkip() || c.GetRerun().GetOnly() || c.GetRerun().GetUnstarted() {
+				return errUnsafeLeader
+			}
 		}
 	}
 	return nil

@@ -92,6 +92,9 @@ type retryFields interface {
 	GetSkipInDoubt() bool
 	GetIncludeOmitted() bool
 	GetDespite() []string
+	GetSkip() bool
+	GetOnly() bool
+	GetUnstarted() bool
 	GetSelection() *heddlev1.Selection
 }
 
@@ -104,7 +107,13 @@ func checkRetryFields(m retryFields) error {
 		return err
 	}
 	switch action, call := m.GetAction(), m.GetFromCall(); {
-	case (m.GetIncludeOmitted() || len(m.GetDespite()) > 0) && !model.IsRepair(action):
+	case m.GetSkip() && action != heddlev1.Action_ACTION_DISMISS:
+		return wire.Invalid("skip", "is set, but the action is %v; use ACTION_DISMISS, or omit it", action)
+	case m.GetSkip() && m.GetIncludeOmitted():
+		return wire.Invalid("skip", "cannot be combined with include_omitted, because a producer cannot be skipped; set only one of them")
+	case (m.GetOnly() || m.GetUnstarted()) && action != heddlev1.Action_ACTION_RERUN:
+		return wire.Invalid("only", "or unstarted is set, but the action is %v; use ACTION_RERUN, or omit them", action)
+	case (m.GetIncludeOmitted() || len(m.GetDespite()) > 0) && (!model.IsRepair(action) || action == heddlev1.Action_ACTION_RERUN):
 		return wire.Invalid("despite", "or include_omitted is set, but the action is %v; use them only for a retry or dismissal", action)
 	case m.GetRecommended() && m.GetIncludeOmitted():
 		return errRecommendedWithOmitted

@@ -49,7 +49,7 @@ func (s *operationService) Plan(ctx context.Context, req *connect.Request[heddle
 			plans[i] = plan
 			res.Plans = append(res.Plans, &heddlev1.Plan{
 				Jobs: plan.Jobs, More: plan.More, Repeats: plan.TotalRepeats(), CancelsTakenBack: plan.Retry.CancelsTakenBack,
-				RetryWarning: plan.Retry.Warning(), InDoubt: plan.Retry.InDoubt, Omitted: plan.Retry.Omitted.Total(), Results: plan.Retry.Results,
+				RetryWarning: plan.Retry.Warning(), InDoubt: plan.Retry.InDoubt, Omitted: plan.Retry.Omitted.Total() + plan.Retry.OmittedStarted, Results: plan.Retry.Results,
 				StartedRuns: plan.StartedRuns, Resolved: plan.Resolved, Cards: cards, RepeatsNote: plan.RepeatsNote(), RecipientWarnings: plan.RecipientWarnings,
 			})
 		}

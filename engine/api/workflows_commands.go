@@ -71,6 +71,9 @@ func (s *workflowService) dismiss(ctx context.Context, commands Commands, m *hed
 	if err != nil {
 		return nil, err
 	}
+	if m.GetSkip() && (len(result) > 0 || m.GetStep() != "") {
+		return nil, wire.Invalid("skip", "cannot be combined with a result or a step, because only a job can be skipped, and it then has no result; set only one of them")
+	}
 	despite, err := despiteOf(m.GetDespite(), m.GetLease())
 	if err := cmp.Or(err, wire.OptionalText("step", m.GetStep())); err != nil {
 		return nil, err
@@ -80,7 +83,7 @@ func (s *workflowService) dismiss(ctx context.Context, commands Commands, m *hed
 		return nil, err
 	}
 	id, node, err := s.resolveCommandTarget(ctx, m)
-	if errors.Is(err, model.ErrNotFound) && m.GetPath() != "" && m.GetStep() == "" {
+	if errors.Is(err, model.ErrNotFound) && m.GetPath() != "" && m.GetStep() == "" && !m.GetSkip() {
 		// The path leads to no node, but it may name something inside a flow. If it does not, the
 		// first error is the better one, since it names the whole path.
 		insideErr := s.dismissInsideFlow(ctx, commands, m, model.Dismissal{Result: result, Despite: despite})
@@ -91,10 +94,10 @@ func (s *workflowService) dismiss(ctx context.Context, commands Commands, m *hed
 	if err != nil {
 		return nil, err
 	}
-	if node == dag.Root && !s.isTopLevelFlow(ctx, id) {
+	if node == dag.Root && !m.GetSkip() && !s.isTopLevelFlow(ctx, id) {
 		return nil, errNoNode
 	}
-	findings, err := commands.Dismiss(ctx, id, model.Dismissal{Node: node, Inside: m.GetStep(), Result: result, Despite: despite})
+	findings, err := commands.Dismiss(ctx, id, model.Dismissal{Node: node, Inside: m.GetStep(), Result: result, Despite: despite, Skip: m.GetSkip()})
 	return &heddlev1.DismissResponse{Notes: append(findings.BranchNotes(), findings.Continuations.Notes()...)}, err
 }
 

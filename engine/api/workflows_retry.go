@@ -57,7 +57,7 @@ func (s *workflowService) rerun(ctx context.Context, commands Commands, m *heddl
 	if err != nil {
 		return nil, err
 	}
-	repaired, err := commands.Rerun(ctx, id, withOtherNodes(node, m.GetOtherNodes()), args)
+	repaired, err := commands.Rerun(ctx, id, model.Rerun{Nodes: withOtherNodes(node, m.GetOtherNodes()), Args: args, Only: m.GetOnly(), Unstarted: m.GetUnstarted()})
 	return &heddlev1.RerunResponse{Jobs: int32(repaired.Jobs), Notes: repaired.Notes(), RecipientWarnings: warnings}, err
 }
 

@@ -275,13 +275,13 @@ func (c commander) Retry(ctx context.Context, id uid.Workflow, retry model.Retry
 }
 
 // Rerun implements api.Commands.
-func (c commander) Rerun(ctx context.Context, id uid.Workflow, nodes []dag.ID, args []byte) (repaired model.Repaired, err error) {
-	id, err = c.leader.liveRunOf(ctx, id, slices.Max(nodes))
+func (c commander) Rerun(ctx context.Context, id uid.Workflow, rerun model.Rerun) (repaired model.Repaired, err error) {
+	id, err = c.leader.liveRunOf(ctx, id, slices.Max(rerun.Nodes))
 	if err != nil {
 		return repaired, err
 	}
 	err = c.run(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (eff model.Effects, err error) {
-		repaired, eff, err = c.commands().Rerun(ctx, reign, id, nodes, args, leased)
+		repaired, eff, err = c.commands().Rerun(ctx, reign, id, rerun, leased)
 		return eff, err
 	})
 	return repaired, err

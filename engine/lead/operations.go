@@ -76,6 +76,11 @@ func (o operations) Start(ctx context.Context, req *heddlev1.OperationServiceSta
 			return nil, err
 		}
 	}
+	if req.GetSkip() || req.GetAction() == heddlev1.Action_ACTION_RERUN {
+		if err := o.leader.RequireLevel(ctx, ability.SafeRepairs, "bulk skips and reruns"); err != nil {
+			return nil, err
+		}
+	}
 	isMove := req.GetAction() == heddlev1.Action_ACTION_MOVE
 	if isMove {
 		if err := o.leader.RequireLevel(ctx, ability.Moves, "moving jobs"); err != nil {
@@ -210,7 +215,7 @@ func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperatio
 	if why != "" {
 		return l.store.FailTrial(ctx, op.ID, why)
 	}
-	op.IsStoringSelection = op.Request.GetAction() == heddlev1.Action_ACTION_RETRY && op.Cursor != model.InTurnCursor
+	op.IsStoringSelection = model.TakesRunsWhole(op.Request.GetAction()) && op.Cursor != model.InTurnCursor
 	page, err := l.views.OperationPage(ctx, op)
 	if err != nil {
 		return err

@@ -53,9 +53,14 @@ func (op *Operation) RetryOf(nodes []dag.ID) Retry {
 // Despite returns the work that does not prevent the operation's repairs.
 func (op *Operation) Despite() Despite { return Despite{Names: op.Request.GetDespite()} }
 
-// IsRepair reports whether an action retries or dismisses jobs.
+// IsRepair reports whether an action retries, reruns or dismisses jobs.
 func IsRepair(action heddlev1.Action) bool {
-	return action == heddlev1.Action_ACTION_RETRY || action == heddlev1.Action_ACTION_RETRY_FROM || action == heddlev1.Action_ACTION_DISMISS
+	return TakesRunsWhole(action) || action == heddlev1.Action_ACTION_RETRY_FROM || action == heddlev1.Action_ACTION_DISMISS
+}
+
+// TakesRunsWhole reports whether an operation first stores its selection, and then changes the jobs of each run together.
+func TakesRunsWhole(action heddlev1.Action) bool {
+	return action == heddlev1.Action_ACTION_RETRY || action == heddlev1.Action_ACTION_RERUN
 }
 
 // IsRetry reports whether the operation retries jobs, or restarts flows from a call.
@@ -68,7 +73,7 @@ func (op *Operation) IsRetry() bool {
 // The SQL in queries/operations.sql has it too.
 const InTurnCursor = "in turn"
 
-// Turn has the jobs of one run that a bulk retry has stored, and retries together.
+// Turn has the jobs of one run that a bulk retry or rerun has stored, and changes together.
 type Turn struct {
 	Run uid.Workflow
 	// Schedule is 0 unless the run must wait until no other run of this schedule is open.

@@ -115,8 +115,8 @@ type Plan struct {
 	Unchecked  int64
 	passedOver []passedOver
 	idleRuns   Names
-	// RefusedRuns counts the runs that an operation would refuse. MissingDespite has the names that would prevent that.
-	RefusedRuns    int64
+	// RefusedRuns has the runs that an operation would refuse. MissingDespite has the names that would prevent that.
+	RefusedRuns    map[uid.Workflow]bool
 	MissingDespite conflict.Names
 	// Changed has the jobs that the most recently planned transaction of an operation would change.
 	Changed []uid.Job
@@ -169,6 +169,14 @@ func (p *Plan) RepeatsNote() string {
 		note += ": " + p.repeatedKindsText()
 	}
 	return note + "."
+}
+
+// RefuseRun adds to RefusedRuns.
+func (p *Plan) RefuseRun(run uid.Workflow) {
+	if p.RefusedRuns == nil {
+		p.RefusedRuns = map[uid.Workflow]bool{}
+	}
+	p.RefusedRuns[run] = true
 }
 
 // AddTurn notes a run that would be retried after the other runs of its schedule.
@@ -274,7 +282,7 @@ func (p *Plan) Notes() []string {
 		resolved = "At least " + resolved
 	}
 	noteCount(p.Resolved, "job", resolved)
-	noteCount(p.runsInTurn(), "run", "%s would be retried one at a time per schedule, oldest first, because their schedules do not allow overlapping runs.")
+	noteCount(p.runsInTurn(), "run", "%s would be repaired one at a time per schedule, oldest first, because their schedules do not allow overlapping runs.")
 	if len(p.idleRuns) > 0 {
 		notes = append(notes, fmt.Sprintf("Another run of the schedule is unfinished but idle. If it continues before this repair has finished, the two overlap: %s.", p.idleRuns))
 	}

@@ -91,6 +91,7 @@ func (p *Plan) Extent(cards []*heddlev1.PlannedCard) Extent {
 func (p *Plan) Summary(extent Extent) *heddlev1.PlanSummary {
 	var omits, risks phrases
 	omits.addIf(p.Retry.Omitted.Total() > 0, p.Retry.Omitted.short())
+	omits.addIf(p.Retry.OmittedStarted > 0, p.Retry.omittedStartedText())
 	omits.addCount(p.Retry.StoppedMembers+p.Retry.NotResumed, "stopped member", "%s")
 	omits.addCount(int64(len(p.Retry.Continuations.notRepaired().ids)), "other run", "%s that waited for this work")
 	omits.addCount(p.jobsPassedOver(), "job", "%s that cannot be changed")

@@ -55,6 +55,18 @@ type Dismissal struct {
 	// Result may be nil.
 	Result  []byte
 	Despite Despite
+	// Skip makes the job count as skipped instead of succeeded. Node may then be a batch, which stands for its failed jobs.
+	Skip bool
+}
+
+// Rerun is the request to repeat jobs or batches of one run.
+type Rerun struct {
+	// Nodes has at least one node. Node 0 is the workflow.
+	Nodes []dag.ID
+	// Args, unless they are empty, replace the arguments of the first node.
+	Args []byte
+	// Only and Unstarted are as in dag.Event.
+	Only, Unstarted bool
 }
 
 // Rewind asks a flow to forget a call and all later ones, and to run again.

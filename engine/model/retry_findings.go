@@ -17,6 +17,10 @@ type RetryFindings struct {
 	Omitted Omissions
 	// OmitsByDefault is true if the request has not asked for those omissions.
 	OmitsByDefault bool
+	// OmittedStarted counts the nodes that a rerun omits because of Rerun.Unstarted.
+	OmittedStarted int64
+	// LeavesItems is true if a rerun may repeat work that Rerun.Only would leave alone.
+	LeavesItems bool
 	// HasBlockingDoubts is true if a run cannot succeed without the omitted emails in doubt, even if the retry succeeds.
 	HasBlockingDoubts bool
 	// InDoubt counts the retried emails that may have been delivered. InDoubtJobs has the IDs of the first few.
@@ -144,6 +148,10 @@ func (f *RetryFindings) BranchNotes() []string {
 	return notes
 }
 
+func (f *RetryFindings) omittedStartedText() string {
+	return countOf(f.OmittedStarted, "job") + " whose dependent work has had an attempt"
+}
+
 // selectionNotes returns the sentences about which work is retried, and which is not.
 func (f *RetryFindings) selectionNotes() (notes []string) {
 	if f.InDoubt > 0 {
@@ -155,6 +163,12 @@ func (f *RetryFindings) selectionNotes() (notes []string) {
 			note = fmt.Sprintf("The retry omits %s; %s.", &f.Omitted, AdviceForOmitted)
 		}
 		notes = append(notes, note)
+	}
+	if f.OmittedStarted > 0 {
+		notes = append(notes, fmt.Sprintf("The rerun omits %s.", f.omittedStartedText()))
+	}
+	if f.LeavesItems {
+		notes = append(notes, "To keep the rerun inside the item's own batch, so that the work after that batch is not repeated, add the only option (--only).")
 	}
 	if f.HasBlockingDoubts {
 		notes = append(notes, "The omitted emails still count as failures, and can keep the run from continuing: "+AdviceForDoubts+".")

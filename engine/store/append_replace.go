@@ -7,6 +7,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
+	"github.com/heddle-io/heddle/raftsched/fsm"
 )
 
 // A retry with downstream starts all members of a batch again. A job among them then adds its nodes once more, so the
@@ -77,15 +78,16 @@ type replacedNodes struct {
 }
 
 // dropReplacedNodes decides reruns and retries with downstream a second time, now with the nodes that the affected jobs had
-// added. Those jobs will add their nodes again, and otherwise the old ones would run beside the new.
-func (graphs *graphSet) dropReplacedNodes(ctx context.Context, tx *pipelinedTx, leasesOf func(uid.Workflow) (Leases, error)) error {
+// added. Those jobs will add their nodes again, and otherwise the old ones would run beside the new. It returns the
+// runs that are refused after all.
+func (graphs *graphSet) dropReplacedNodes(ctx context.Context, tx *pipelinedTx, leasesOf func(uid.Workflow) (Leases, error)) (map[uid.Workflow]error, error) {
 	originalEvents := map[*graph][]dag.Event{}
 	for _, g := range graphs.sorted() {
 		if !g.mayReplaceNodes() {
 			continue
 		}
 		if err := g.findReplacedNodes(ctx, tx); err != nil {
-			return err
+			return nil, err
 		}
 		if g.revealReopenedMembers() {
 			g.forgetDecision()
@@ -99,11 +101,8 @@ func (graphs *graphSet) dropReplacedNodes(ctx context.Context, tx *pipelinedTx, 
 	refused, err := graphs.decide(ctx, tx, leasesOf)
 	for g, events := range originalEvents {
 		g.events = events // callers count one changed job for each event
-		if err == nil {
-			err = refused[g.id]
-		}
 	}
-	return err
+	return refused, err
 }
 
 // findReplacedNodes sets g.replaced from the decision.
@@ -135,13 +134,19 @@ func (g *graph) findReplacedNodes(ctx context.Context, tx *pipelinedTx) error {
 	queueQuery(tx, db.ConnectedNodesQuery, found.ranges.los(), found.ranges.his(), g.id).forEach(func(row db.ConnectedNodesView) {
 		found.listed = append(found.listed, dag.ID(row.Node()))
 	})
+	hasJobUnderWay := false
 	queueQuery(tx, db.CountReplaceableQuery, found.ranges.los(), found.ranges.his(), g.id).forEach(func(row db.CountReplaceableView) {
 		found.unmarked = append(found.unmarked, db.CountReplaceableRow{Batch: row.Batch(), Outcome: row.Outcome(), Jobs: row.Jobs()})
 		if row.UnderWay() != 0 { // the rules refuse a rerun because of it
+			hasJobUnderWay = true
 			found.listed = append(found.listed, dag.ID(row.UnderWay()))
 		}
 	})
 	err := tx.send(ctx)
+	isRunning := slices.ContainsFunc(g.leases, func(l fsm.Lease) bool { return found.ranges.has(dag.ID(l.Job.Node)) })
+	if g.isRerun() && hasJobUnderWay && !isRunning && found.ranges.size() <= dag.TakeBackLimit { // the rules must see each waiting job
+		found.listed, found.unmarked = found.ranges.ids(), nil
+	}
 	found.listed = slices.Compact(slices.Sorted(slices.Values(found.listed)))
 	return err
 }

@@ -73,6 +73,7 @@ const (
 	nameRetry       = "retry"
 	nameRerun       = "rerun"
 	nameDismiss     = "dismiss"
+	nameSkip        = "skip"
 	nameDismissMark = "dismiss mark"
 )
 
@@ -104,7 +105,7 @@ type command struct {
 }
 
 func (c *command) isRepair() bool {
-	return c.name == nameRetry || c.name == nameRerun || c.name == nameDismiss
+	return c.name == nameRetry || c.name == nameRerun || c.name == nameDismiss || c.name == nameSkip
 }
 
 // runCommand carries out a command in one transaction, and returns what it has repaired.

@@ -19,9 +19,12 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// Dismiss declares a failed or cancelled job succeeded. For a child of a flow, or a job of its Map, that has succeeded,
+// Dismiss declares a failed or cancelled job succeeded or skipped. For a child of a flow, or a job of its Map, that has succeeded,
 // it replaces the result. For an open flow, it waives the undo functions that are missing.
 func (cs Commands) Dismiss(ctx context.Context, reign model.Reign, id uid.Workflow, request model.Dismissal, leases Leases) (repaired model.Repaired, effects model.Effects, err error) {
+	if request.Skip {
+		return cs.skip(ctx, reign, id, request, leases)
+	}
 	if limit := cs.store.config.MaxBody; len(request.Result) > limit {
 		return repaired, effects, tables.Invalid("the result has %d bytes, the limit is %d", len(request.Result), limit)
 	}

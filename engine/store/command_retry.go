@@ -158,60 +158,6 @@ func (r *runRetry) queueAudits() {
 	record(nameRetry, r.auditedNodes(accepted))
 }
 
-// Rerun repeats jobs or batches that have run, with everything inside and after them, under new idempotency keys; node 0
-// is the workflow. Unless args is empty, they replace the arguments of the first node.
-func (cs Commands) Rerun(ctx context.Context, reign model.Reign, id uid.Workflow, nodes []dag.ID, args []byte, leases Leases) (repaired model.Repaired, effects model.Effects, err error) {
-	c := command{name: nameRerun, id: id, node: nodes[0], leases: leases}
-	others := nodes[1:]
-	if len(others) > 0 {
-		c.queueExtraWrites = func(tx *pipelinedTx, _ dag.ID) {
-			numbers := make([]int32, len(others))
-			for i, node := range others {
-				numbers[i] = int32(node)
-			}
-			tx.queue(db.AddAuditsSQL, nameRerun, access.Note(ctx), access.From(ctx).Name, repeatID(id, len(others)), numbers)
-		}
-	}
-	c.prepare = func(cmd *lockedCommand) error {
-		// The caller has looked up the live run, but the flow may have returned Again since.
-		if slices.Min(nodes) <= topLevelFlowNode && cmd.graph.isTopLevelFlow(topLevelFlowNode) {
-			if err := cmd.refuseContinuedRun(); err != nil {
-				return err
-			}
-		}
-		if len(args) > 0 {
-			if err := cmd.narrowToFlow(); err != nil { // it finds any job from SubmitAfter
-				return err
-			}
-		}
-		if err := cmd.loadNodes(append([]dag.ID{cmd.node}, others...)...); err != nil {
-			return err
-		}
-		for _, node := range others {
-			if _, known := cmd.graph.rows[node]; !known {
-				return fmt.Errorf("%w: node %d", model.ErrNotFound, node)
-			}
-		}
-		switch row, known := cmd.graph.rows[cmd.node]; {
-		case !known:
-			return model.ErrNotFound
-		case row.flags&tables.FlagRefused != 0:
-			return fmt.Errorf("%w: the submission was refused, so nothing has run; submit the work again", model.ErrRefused)
-		case len(args) > 0 && (row.before.IsBatch || row.before.Wait):
-			return fmt.Errorf("%w: only a job or a flow has arguments; specify a job or flow, or omit the arguments", model.ErrRefused)
-		case len(args) > 0:
-			cmd.changeArgs(args)
-		}
-		cmd.graph.events = []dag.Event{{Kind: dag.Rerun, Node: cmd.node, Members: others}}
-		return nil
-	}
-	effects, repaired, err = cs.runCommand(ctx, reign, &c)
-	if plan := cs.plan; err == nil && plan != nil && plan.More {
-		err = addAllEmailsInDoubt(ctx, db.New(cs.store.server.Read), plan, c.id)
-	}
-	return repaired, effects, err
-}
-
 // changeArgs gives the command's job, which has ended, other arguments. The audit keeps the old ones.
 func (cmd *lockedCommand) changeArgs(args []byte) {
 	id, node := cmd.graph.id, int32(cmd.node)
@@ -254,10 +200,12 @@ func whyArgsCannotChange(row *nodeRow, fresh bool) string {
 // completeRetries does what remains after the rules have decided retries: it drops the nodes that retried jobs will
 // add again, and returns revived runs to their schedules. It returns the runs that must not be revived, with the reasons.
 func (graphs *graphSet) completeRetries(ctx context.Context, tx *pipelinedTx, turns turnPolicy, leasesOf func(uid.Workflow) (Leases, error)) (refused map[uid.Workflow]error, err error) {
-	if err := graphs.dropReplacedNodes(ctx, tx, leasesOf); err != nil {
+	refused, err = graphs.dropReplacedNodes(ctx, tx, leasesOf)
+	if err != nil {
 		return nil, err
 	}
-	refused, err = rejoinSchedules(ctx, tx, turns, graphs.sorted()...)
+	overlapping, err := rejoinSchedules(ctx, tx, turns, graphs.sorted()...)
+	maps.Copy(refused, overlapping)
 	if err != nil || tx.plan == nil {
 		return refused, err
 	}

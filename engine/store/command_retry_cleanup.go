@@ -22,7 +22,7 @@ type retryCleanup struct {
 // nothing that it has made from the old ones may stay.
 func (cleanup *retryCleanup) add(id uid.Workflow, c *dag.Change, row *nodeRow, fresh bool) {
 	n := &c.Node
-	if n.Outcome == dag.Succeeded { // it was dismissed, and does not run again
+	if n.Outcome == dag.Succeeded || n.SelfSkipped { // it was dismissed, and does not run again
 		return
 	}
 	cleanup.progress.add(id, n.ID)

@@ -34,6 +34,8 @@ type twin struct {
 	// added has the nodes that each job has returned, until they count as replaced.
 	added    map[dag.ID][]dag.ID
 	replaced []dag.ID
+	// hadAttempt has the jobs that have reported anything but a snooze.
+	hadAttempt map[dag.ID]bool
 }
 
 func TestDifferential(t *testing.T) {
@@ -66,6 +68,8 @@ func runTwin(rt *rapid.T, s *opened, reign model.Reign, nodes int) {
 		rt.Fatalf("simulate: %v", err)
 	}
 	tw := &twin{t: rt, s: s, reign: reign, id: newID(), sim: sim, held: map[dag.ID]model.Finish{}, added: map[dag.ID][]dag.ID{}}
+	tw.hadAttempt = map[dag.ID]bool{}
+	sim.HadAttempt = func(id dag.ID) bool { return tw.hadAttempt[id] }
 	out := s.Submit(context.Background(), []model.Submission{submissionOf(tw.id, &g)})
 	if out[0].Err != nil {
 		rt.Fatalf("submit %+v: %v", g, out[0].Err)
@@ -97,7 +101,7 @@ func sortEdges(g *dag.Graph) {
 // event draws one event and has both sides take it.
 func (tw *twin) event(intn func(int) int) {
 	node := dag.ID(intn(len(tw.sim.Nodes())))
-	switch intn(19) {
+	switch intn(20) {
 	case 17:
 		tw.command(dag.Event{Kind: dag.Retry}, func(ctx context.Context) error {
 			_, _, err := tw.s.Retry(ctx, tw.reign, tw.id, model.Retry{IncludeOmitted: true, Despite: despiteAll}, leasesOf(tw.leased()...))
@@ -106,8 +110,9 @@ func (tw *twin) event(intn func(int) int) {
 	case 18:
 		tw.endTimer()
 	case 14, 15:
-		tw.command(dag.Event{Kind: dag.Rerun, Node: node}, func(ctx context.Context) error {
-			_, _, err := tw.s.Rerun(ctx, tw.reign, tw.id, []dag.ID{node}, nil, leasesOf(tw.leased()...))
+		only := intn(2) == 0
+		tw.command(dag.Event{Kind: dag.Rerun, Node: node, Only: only}, func(ctx context.Context) error {
+			_, _, err := tw.s.Rerun(ctx, tw.reign, tw.id, model.Rerun{Nodes: []dag.ID{node}, Only: only}, leasesOf(tw.leased()...))
 			return err
 		})
 	case 0, 1, 2:
@@ -130,6 +135,13 @@ func (tw *twin) event(intn func(int) int) {
 			_, _, err := tw.s.Retry(ctx, tw.reign, tw.id, model.Retry{Nodes: []dag.ID{node}, Downstream: downstream, IncludeOmitted: true, Despite: despiteAll}, leasesOf(tw.leased()...))
 			return err
 		})
+	case 19:
+		if !tw.sim.Node(node).IsBatch {
+			tw.command(dag.Event{Kind: dag.Dismiss, Node: node, Outcome: dag.Skipped}, func(ctx context.Context) error {
+				_, _, err := tw.s.Dismiss(ctx, tw.reign, tw.id, model.Dismissal{Node: node, Skip: true, Despite: despiteAll}, leasesOf(tw.leased()...))
+				return err
+			})
+		}
 	case 8:
 		tw.command(dag.Event{Kind: dag.Dismiss, Node: node}, func(ctx context.Context) error {
 			_, _, err := tw.s.Dismiss(ctx, tw.reign, tw.id, model.Dismissal{Node: node, Result: []byte("1"), Despite: despiteAll}, leasesOf(tw.leased()...))
@@ -314,6 +326,7 @@ func (tw *twin) report(intn func(int) int) {
 		want = append(want, refused)
 		if !refused {
 			ended = append(ended, id)
+			tw.hadAttempt[id] = tw.hadAttempt[id] || !f.Ending.Uncounted()
 		}
 	}
 	if len(items) == 0 {
@@ -433,7 +446,12 @@ func (tw *twin) command(e dag.Event, run func(context.Context) error) {
 // withReplaced completes a rerun, or a retry with downstream, so that it drops the nodes that are replaced.
 func (tw *twin) withReplaced(e dag.Event) []dag.Event {
 	listed := slices.Sorted(slices.Values(tw.replaced))
-	if limit := tw.s.thresholds.CascadeLimit; limit > 0 && len(listed) > int(limit) {
+	isUnderWay := func(id dag.ID) bool {
+		n := tw.sim.Node(id)
+		return !n.IsBatch && !n.Wait && n.State == dag.Released
+	}
+	takesBack := e.Kind == dag.Rerun && slices.ContainsFunc(listed, isUnderWay) && !slices.ContainsFunc(listed, func(id dag.ID) bool { return tw.sim.Node(id).Running })
+	if limit := tw.s.thresholds.CascadeLimit; limit > 0 && len(listed) > int(limit) && !takesBack {
 		listed, e.WithReplaced = tw.sim.SplitReplaced(listed)
 	}
 	if e.Kind == dag.Rerun || len(tw.replaced) == 0 {

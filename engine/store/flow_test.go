@@ -358,7 +358,7 @@ func TestARerunDoesNotReviveAContinuedRun(t *testing.T) {
 	s := openStore(t)
 	f := playFlow(t, s, newReign(t, s))
 	f.flush(f.item(model.EndSucceeded, model.Round{ContinueArgs: []byte("1")}))
-	if _, _, err := s.Rerun(t.Context(), f.reign, f.id, []dag.ID{dag.Root}, nil, nil); !errors.Is(err, model.ErrRefused) {
+	if _, _, err := s.Rerun(t.Context(), f.reign, f.id, model.Rerun{Nodes: []dag.ID{dag.Root}}, nil); !errors.Is(err, model.ErrRefused) {
 		t.Errorf("got %v, want a refusal", err)
 	}
 	f.has(endOfFlow, int64(dag.Succeeded))

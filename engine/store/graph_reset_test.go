@@ -130,7 +130,7 @@ func TestResetInSteps(t *testing.T) {
 		b := newLargeBatch(t)
 		b.end(largeBatchJobs, model.EndSucceeded)
 		plan := b.wantJobs(largeBatchJobs, func(plan *model.Plan) (model.Repaired, model.Effects, error) {
-			return b.s.DryRun(plan).Rerun(t.Context(), b.reign, b.id, []dag.ID{dag.Root}, nil, nil)
+			return b.s.DryRun(plan).Rerun(t.Context(), b.reign, b.id, model.Rerun{Nodes: []dag.ID{dag.Root}}, nil)
 		})
 		if plan.RepeatedJobs != 6 {
 			t.Errorf("the plan counts %d repeated jobs, want 6", plan.RepeatedJobs)

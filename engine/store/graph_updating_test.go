@@ -39,7 +39,7 @@ func TestWhichCommandsWaitForChunks(t *testing.T) {
 			return third(s.DryRun(&model.Plan{}).Retry(ctx, reign, id, model.Retry{}, nil))
 		}},
 		"rerun": {true, func(ctx context.Context, id uid.Workflow, batch, _ dag.ID) error {
-			return third(s.Rerun(ctx, reign, id, []dag.ID{batch}, nil, nil))
+			return third(s.Rerun(ctx, reign, id, model.Rerun{Nodes: []dag.ID{batch}}, nil))
 		}},
 		"dismiss": {true, func(ctx context.Context, id uid.Workflow, _, job dag.ID) error {
 			return third(s.Dismiss(ctx, reign, id, model.Dismissal{Node: job}, nil))
@@ -112,7 +112,7 @@ func TestAJobThatAwaitsItsResetHasNoResult(t *testing.T) {
 	for node := int32(1); node < largeBatchJobs; node += 2 {
 		b.end(node, model.EndSucceeded)
 	}
-	_, _, err := b.s.Rerun(t.Context(), b.reign, b.id, []dag.ID{dag.Root}, nil, nil)
+	_, _, err := b.s.Rerun(t.Context(), b.reign, b.id, model.Rerun{Nodes: []dag.ID{dag.Root}}, nil)
 	b.check(err)
 	wantFinished("after a rerun")
 	b.step()

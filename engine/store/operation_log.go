@@ -17,6 +17,7 @@ import (
 var auditActions = map[heddlev1.Action]string{
 	heddlev1.Action_ACTION_RETRY:        "retry",
 	heddlev1.Action_ACTION_RETRY_FROM:   "retry",
+	heddlev1.Action_ACTION_RERUN:        "rerun",
 	heddlev1.Action_ACTION_CANCEL:       "cancel",
 	heddlev1.Action_ACTION_DISMISS:      "dismiss",
 	heddlev1.Action_ACTION_DISMISS_MARK: "dismiss mark",
@@ -30,6 +31,9 @@ func auditActionOf(op *model.Operation) string {
 	action := auditActions[op.Request.GetAction()]
 	if action == nameCancel && op.Request.GetForce() {
 		return tables.ActionForceCancel
+	}
+	if op.Request.GetSkip() {
+		return nameSkip
 	}
 	return action
 }

@@ -26,9 +26,9 @@ func (step *OperationStep) byRun() []model.Turn {
 	return runs
 }
 
-// jobsToLock returns the jobs that a step loads while it locks their runs. A retry loads its jobs itself.
+// jobsToLock returns the jobs that a step loads while it locks their runs. A retry or rerun loads its jobs itself.
 func (step *OperationStep) jobsToLock(op *model.Operation) (jobs []uid.Job) {
-	if !op.IsRetry() {
+	if !op.IsRetry() && !model.TakesRunsWhole(op.Request.GetAction()) {
 		return step.Jobs
 	}
 	for _, turn := range step.byRun() {

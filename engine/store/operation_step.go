@@ -40,6 +40,8 @@ type stepResult struct {
 	changedIDs   []uid.Workflow
 	changedNodes []int32
 	passedOver   int64
+	// omittedStarted counts those of them that a rerun omits because of its unstarted option.
+	omittedStarted int64
 	// reasons has those of the jobs that were passed over for which a dry run shows a reason.
 	reasons []passedOverJob
 	// audited has the nodes that get an entry in the audit, if those differ from the changed jobs.
@@ -149,6 +151,8 @@ func (cs Commands) operate(ctx context.Context, reign model.Reign, op *model.Ope
 		effects, err = dismissMarks(ctx, tx, step, &result)
 	case heddlev1.Action_ACTION_RETRY, heddlev1.Action_ACTION_RETRY_FROM:
 		effects, err = cs.store.retrySelected(ctx, tx, graphs, op, step, &result)
+	case heddlev1.Action_ACTION_RERUN:
+		effects, err = cs.store.rerunSelected(ctx, tx, graphs, op, step, &result)
 	case heddlev1.Action_ACTION_POST:
 		err = describePosts(ctx, tx, graphs, op, step, &result)
 	default:

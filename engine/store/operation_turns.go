@@ -12,7 +12,7 @@ import (
 	"github.com/heddle-io/heddle/internal/gen/db"
 )
 
-// A bulk retry first stores its selection as turns, one for each run, and then retries the jobs of each turn in one
+// A bulk retry or rerun first stores its selection as turns, one for each run, and then resets the jobs of each turn in one
 // transaction. If the runs of a schedule must not overlap, their turns are stored again with that schedule. Those are
 // retried last, one run of each schedule at a time, the earliest first.
 

@@ -42,6 +42,8 @@ func (cmd *lockedCommand) describeCommand(c *command) error {
 		if plan.UndoneFlows > 0 && plan.UndoneFlows == plan.Jobs {
 			*plan = model.Plan{WhyNoEffect: reasonAlreadyUndone}
 		}
+	case nameSkip:
+		plan.Jobs = int64(len(cmd.graph.events))
 	case nameDismissMark:
 		if c.skipAudit { // DismissMark sets that if the mark is not open
 			plan.WhyNoEffect = "the compensation status (mark) needs no action, or was already dismissed"
@@ -353,8 +355,9 @@ func (d *planDescriber) readForgottenSteps(ctx context.Context) error {
 // describeStep adds to the plan what becomes of the jobs of an operation's step.
 func (tx *pipelinedTx) describeStep(result *stepResult) {
 	tx.plan.Changed = append(tx.plan.Changed, result.changedJobs()...)
+	tx.plan.Retry.OmittedStarted += result.omittedStarted
 	for _, c := range result.conflicts {
-		tx.plan.RefusedRuns++
+		tx.plan.RefuseRun(c.run)
 		tx.plan.MissingDespite.Merge(c.why.Missing)
 	}
 	for _, passed := range result.reasons {

@@ -82,7 +82,7 @@ func (g *graph) effectsOnResults() outofdate.Repair {
 			repair[int32(node.ID)] = outofdate.Effect{DiscardsWork: node.Replaced || change.Ended, IsHeldBack: node.Queued}
 			continue
 		}
-		succeeds := node.Outcome == dag.Succeeded || node.State != dag.Ended && !isSkipped(node.ID)
+		succeeds := node.Outcome == dag.Succeeded || node.SelfSkipped || (node.State != dag.Ended && !isSkipped(node.ID))
 		startsOver := !node.Released || change.Released
 		if !node.IsBatch {
 			startsOver = isFresh || node.Outcome == dag.Succeeded || change.OtherInputs(&was)

@@ -39,6 +39,8 @@ func (d *planDescriber) readRepeatedJobs(ctx context.Context) error {
 		}
 		if countsAdditions {
 			ranges = append(ranges, g.replaced.ranges...)
+		} else if g.isRerun() {
+			ranges = append(ranges, g.replacedNodesNotReached(plan.Reached)...)
 		}
 		ranges.merge()
 		var ids, los, his []int32
@@ -51,6 +53,17 @@ func (d *planDescriber) readRepeatedJobs(ctx context.Context) error {
 		})
 	}
 	return d.tx.send(ctx)
+}
+
+// replacedNodesNotReached returns the replaced nodes that are not in reached, and adds them to it.
+func (g *graph) replacedNodesNotReached(reached map[uid.Job]bool) (nodes nodeRanges) {
+	for _, id := range g.replaced.ranges.ids() {
+		if job := (uid.Job{Workflow: g.id, Node: int32(id)}); !reached[job] {
+			reached[job] = true
+			nodes.add(id, id)
+		}
+	}
+	return nodes
 }
 
 // repeatedNodes returns the succeeded jobs that the decision resets, and the large batches whose members later steps restart.

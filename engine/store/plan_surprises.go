@@ -43,6 +43,7 @@ func addRetryFindings(ctx context.Context, tx *pipelinedTx, writer *decisionWrit
 			return err
 		}
 		findings.CancelsTakenBack += g.countJobsResetLater().cancelled
+		findings.LeavesItems = findings.LeavesItems || g.decision.LeavesItems
 		findings.KeepsAnswer = findings.KeepsAnswer || len(g.decision.Repairs) > 0
 		hasResetCall := map[dag.ID]bool{}
 		for i := range g.decision.Changes {
@@ -178,7 +179,7 @@ func (d *planDescriber) readReadersOfZero(ctx context.Context) error {
 	var parents nodeList
 	for _, g := range d.graphs {
 		for _, event := range g.events {
-			if event.Kind != dag.Dismiss {
+			if event.Kind != dag.Dismiss || event.Outcome == dag.Skipped {
 				continue
 			}
 			parents.add(g.id, event.Node)

@@ -32,7 +32,7 @@ const (
 func (cmd *lockedCommand) checkConflicts(despite model.Despite) (err error) {
 	g := cmd.graph
 	repair := &conflict.Repair{
-		Decision: &g.decision, Despite: despite.Names, Calls: g.callsAfterFailure, Run: g.id.String(),
+		Decision: &g.decision, Despite: despite.Names, Calls: g.callsAfterFailure, Run: g.id.String(), IsRerun: g.isRerun(),
 		IsDismissal: slices.ContainsFunc(g.events, func(e dag.Event) bool { return e.Kind == dag.Dismiss }),
 		PathOf: func(node dag.ID) (string, error) {
 			return cmd.tx.queries().NodePath(cmd.ctx, db.NodePathParams{WorkflowID: g.id, Node: int32(node)})

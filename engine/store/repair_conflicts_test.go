@@ -141,7 +141,7 @@ func TestACancellationThatARerunHasRevertedResolvesNothing(t *testing.T) {
 	s := openStore(t)
 	reign := newReign(t, s)
 	scene := newRetryScene(t, s, reign, "x B(a b)<x", "x+ c:B", 0)
-	_, _, err := s.Rerun(t.Context(), reign, scene.id, scene.nodes("x"), nil, nil)
+	_, _, err := s.Rerun(t.Context(), reign, scene.id, model.Rerun{Nodes: scene.nodes("x")}, nil)
 	scene.ok(err)
 	_, err = s.Cancel(t.Context(), reign, scene.id, dag.Root, false, nil)
 	scene.ok(err)

@@ -74,9 +74,9 @@ func (v *Views) CountOperation(ctx context.Context, req *heddlev1.OperationServi
 
 		TaggedWorkflows: counts.taggedWorkflows,
 		InDoubt:         findings.InDoubt,
-		Omitted:         findings.Omitted.Total(),
+		Omitted:         findings.Omitted.Total() + findings.OmittedStarted,
 		RetryWarning:    findings.Warning(),
-		RefusedRuns:     check.plan.RefusedRuns,
+		RefusedRuns:     int64(len(check.plan.RefusedRuns)),
 		Despite:         check.plan.MissingDespite.List(),
 	}
 	action := req.GetAction()
@@ -87,7 +87,7 @@ func (v *Views) CountOperation(ctx context.Context, req *heddlev1.OperationServi
 		note, extent.Runs, err = check.noteOfRuns(ctx, counts.jobsOfGraphs)
 		res.Notes = slices.Insert(res.Notes, 0, note)
 	}
-	if counts.jobs > 0 && (action == heddlev1.Action_ACTION_RETRY || action == heddlev1.Action_ACTION_RETRY_FROM) {
+	if counts.jobs > 0 && (model.TakesRunsWhole(action) || action == heddlev1.Action_ACTION_RETRY_FROM) {
 		res.Summary = check.plan.Summary(extent)
 	}
 	if !none && (action == heddlev1.Action_ACTION_CANCEL || action == heddlev1.Action_ACTION_DELETE) {
@@ -166,7 +166,7 @@ func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServic
 	}
 	addPage := add
 	var collected []jobRow
-	if check.isRetry() { // the jobs of one run may be spread over all pages
+	if check != nil && model.TakesRunsWhole(action) { // the jobs of one run may be spread over all pages
 		addPage = func(rows []jobRow) error {
 			for i := range rows {
 				r := &rows[i]

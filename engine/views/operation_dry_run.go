@@ -52,6 +52,9 @@ func (v *Views) newDryRun(req *heddlev1.OperationServiceCountRequest, planner Pl
 			IncludeOmitted: req.GetIncludeOmitted(),
 			Despite:        req.GetDespite(),
 			Move:           req.GetMove(),
+			Skip:           req.GetSkip(),
+			Only:           req.GetOnly(),
+			Unstarted:      req.GetUnstarted(),
 		},
 	}
 }
@@ -102,11 +105,14 @@ func (d *dryRun) rowsThatWouldChange(ctx context.Context, rows []jobRow) ([]jobR
 			}
 		}
 	}
+	if action == heddlev1.Action_ACTION_RERUN { // its plan goes by pages, so that it can count more, but it refuses whole runs
+		changed = slices.DeleteFunc(changed, func(r jobRow) bool { return d.plan.RefusedRuns[r.WorkflowID] })
+	}
 	return changed, nil
 }
 
-// isRetry reports whether the operation takes all selected jobs of a run together. It may be called on nil.
-func (d *dryRun) isRetry() bool { return d != nil && d.req.GetAction() == heddlev1.Action_ACTION_RETRY }
+// isRetry reports whether the operation is a retry, whose plan takes all selected jobs of a run together.
+func (d *dryRun) isRetry() bool { return d.req.GetAction() == heddlev1.Action_ACTION_RETRY }
 
 // pagesOf divides rows as the operation would.
 func (d *dryRun) pagesOf(rows []jobRow) iter.Seq[[]jobRow] {
@@ -133,6 +139,9 @@ func (d *dryRun) addUnchecked(job uid.Job) {
 	_, isSearch := model.SearchedStates(d.req.GetSelection())
 	isRestart := d.req.GetAction() == heddlev1.Action_ACTION_RETRY_FROM
 	switch {
+	case d.req.GetAction() == heddlev1.Action_ACTION_RERUN:
+		d.plan.MayRepeatJobs = true
+		d.unchecked.AddRun(job.Workflow)
 	case !d.isRetry() && !isRestart:
 	case d.req.GetDownstream(): // only the planner knows what lies downstream
 		d.unchecked.AddRun(job.Workflow)

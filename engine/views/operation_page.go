@@ -195,7 +195,7 @@ func (v *Views) pageOfIDs(ctx context.Context, op *RunningOperation) (*model.Ope
 // readNamedJobs reads those of some jobs to which an operation without a filter still applies.
 func (v *Views) readNamedJobs(ctx context.Context, op *RunningOperation, keys []paging.Key) ([]jobRow, error) {
 	rows, err := v.readApplicable(ctx, op.Request.GetAction(), keys)
-	if action := op.Request.GetAction(); err == nil && (action == heddlev1.Action_ACTION_RETRY || action == heddlev1.Action_ACTION_DISMISS) {
+	if action := op.Request.GetAction(); err == nil && (model.TakesRunsWhole(action) || action == heddlev1.Action_ACTION_DISMISS) {
 		rows, err = v.filterMatchedAtStart(ctx, op, rows) // an earlier leader may have changed a job that has failed again since
 	}
 	return rows, err

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -30,6 +31,7 @@ var (
 // statesOfAction are the states of jobs that an action applies to by default.
 var statesOfAction = map[heddlev1.Action][]heddlev1.State{
 	heddlev1.Action_ACTION_RETRY:      failedOrCancelled,
+	heddlev1.Action_ACTION_RERUN:      append([]heddlev1.State{heddlev1.State_STATE_SUCCEEDED}, failedOrCancelled...),
 	heddlev1.Action_ACTION_DISMISS:    failedOrCancelled,
 	heddlev1.Action_ACTION_CANCEL:     openStates,
 	heddlev1.Action_ACTION_DELETE:     endedStates,
@@ -42,10 +44,10 @@ var statesOfAction = map[heddlev1.Action][]heddlev1.State{
 }
 
 // selectableStates returns the states that a selection can ask for explicitly, or reach by IDs. A retry then also
-// takes skipped jobs, of which the store accepts only the obsolete ones.
+// takes skipped jobs, of which the store accepts only the obsolete ones. A rerun takes those that have run.
 func selectableStates(action heddlev1.Action) []heddlev1.State {
-	if action == heddlev1.Action_ACTION_RETRY {
-		return append(slices.Clone(failedOrCancelled), heddlev1.State_STATE_SKIPPED)
+	if model.TakesRunsWhole(action) {
+		return append(slices.Clone(statesOfAction[action]), heddlev1.State_STATE_SKIPPED)
 	}
 	return statesOfAction[action]
 }

@@ -102,7 +102,7 @@ func (r *resetScene) retry(request model.Retry) {
 
 func (r *resetScene) rerun(node dag.ID) {
 	r.t.Helper()
-	_, _, err := r.s.Rerun(r.t.Context(), r.reign, r.id, []dag.ID{node}, nil, nil)
+	_, _, err := r.s.Rerun(r.t.Context(), r.reign, r.id, model.Rerun{Nodes: []dag.ID{node}}, nil)
 	r.check(err)
 }
 

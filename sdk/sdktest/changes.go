@@ -25,6 +25,12 @@ func (r *Run) isDelayed(id dag.ID) bool {
 	return j.attempt == 0 && (j.spec.GetOptions().GetDelay().AsDuration() > 0 || j.spec.GetRunAt() != nil)
 }
 
+// hadAttempt is dag.Region.HadAttempt.
+func (r *Run) hadAttempt(id dag.ID) bool {
+	j := r.jobs[id]
+	return j.attempt > 0 || j.cutOff || j.hasStoredStep()
+}
+
 // release queues a job that may now run. Its time limits count from when it is due.
 func (r *Run) release(id dag.ID) {
 	j := r.jobs[id]

@@ -107,6 +107,9 @@ func (e *Engine) serveDismiss(req *heddlev1.DismissRequest) (*heddlev1.DismissRe
 		return nil, err
 	}
 	path := strings.Trim(req.GetPath()+"/"+req.GetStep(), "/")
+	if req.GetSkip() {
+		return &heddlev1.DismissResponse{}, r.skip(path, despite{req.GetDespite(), req.GetLease()})
+	}
 	return &heddlev1.DismissResponse{}, r.dismiss(path, req.GetResult(), despite{req.GetDespite(), req.GetLease()})
 }
 

@@ -31,7 +31,8 @@ func (r *Run) checkConflicts(event dag.Event, d *dag.Decision, accepted despite)
 		return nil
 	}
 	repair := &conflict.Repair{
-		Decision: d, IsDismissal: event.Kind == dag.Dismiss, Despite: accepted.names, Callers: r.callersOf(accepted.caller),
+		Decision: d, IsDismissal: event.Kind == dag.Dismiss, IsRerun: event.Kind == dag.Rerun,
+		Despite: accepted.names, Callers: r.callersOf(accepted.caller),
 		Batches: map[dag.ID]conflict.Batch{}, Calls: r.callsAfterFailure(d),
 		Run: r.ID(), PathOf: func(id dag.ID) (string, error) { return r.path(id), nil },
 	}
@@ -87,13 +88,8 @@ func (r *Run) callsAfterFailure(d *dag.Decision) (names []string) {
 
 // hasDoneWork reports whether a job of a failure branch has had an effect, or somebody has done its work by hand.
 func (r *Run) hasDoneWork(n dag.Node, repair *conflict.Repair) bool {
-	if n.Outcome == dag.Succeeded {
+	if n.Outcome == dag.Succeeded || r.jobs[n.ID].hasStoredStep() {
 		return true
-	}
-	for name := range r.jobs[n.ID].steps {
-		if _, hasFailed := failedstep.Cut(name); !hasFailed {
-			return true
-		}
 	}
 	switch {
 	case n.Outcome == dag.Failed && r.wasGivenUp(n.ID, n.ID):
@@ -103,6 +99,16 @@ func (r *Run) hasDoneWork(n dag.Node, repair *conflict.Repair) bool {
 	}
 	isInResolvedBatch := n.Outcome == dag.Failed && r.wasGivenUp(n.Batch, n.ID) && repair.IsInBranch(n.Batch, repair.Batches[n.Batch].Parent)
 	return isInResolvedBatch && !isReset(repair.Decision, n.ID)
+}
+
+// hasStoredStep reports whether one of the job's steps has succeeded.
+func (j *job) hasStoredStep() bool {
+	for name := range j.steps {
+		if _, hasFailed := failedstep.Cut(name); !hasFailed {
+			return true
+		}
+	}
+	return false
 }
 
 // isHalfDone reports whether a flow has done part of its work, and has not undone it.

@@ -13,6 +13,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/errtext"
 	"github.com/heddle-io/heddle/internal/rules/conflict"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
@@ -75,25 +76,82 @@ func (r *Run) dismissAt(path string, result []byte, accepted despite) error {
 		return r.waive(id, result)
 	case n.Outcome == dag.Succeeded && !n.IsBatch:
 		return r.replaceResult(id, result)
-	case n.Flow && r.jobs[id].flow.owed.waived:
-		return flow.ErrWaived
 	}
-	if isFailure(r.sim.Node(id)) && slices.ContainsFunc(r.flowsRestartedBy(id), r.isInDoubt) {
-		return fmt.Errorf("%w: %s", dag.ErrRefused, conflict.RestartsStepInDoubt)
-	}
-	event := dag.Event{Kind: dag.Dismiss, Node: id}
-	r.omit(&event, r.omittedNodes(id))
-	d, err := r.sim.Decide(event)
-	if err != nil {
-		return err
-	}
-	if err := r.checkConflicts(event, &d, accepted); err != nil {
-		return err
-	}
-	if _, err := r.apply(event); err != nil {
+	if err := r.applyDismissals([]dag.Event{{Kind: dag.Dismiss, Node: id}}, accepted); err != nil {
 		return err
 	}
 	r.jobs[id].result, r.jobs[id].err, r.jobs[id].codes = result, "", ""
+	return nil
+}
+
+// applyDismissals applies all of some Dismiss events, or returns their refusal.
+func (r *Run) applyDismissals(events []dag.Event, accepted despite) error {
+	for i := range events {
+		id := events[i].Node
+		switch n := r.sim.Node(id); {
+		case n.Flow && r.jobs[id].flow.owed.waived:
+			return flow.ErrWaived
+		case isFailure(n) && slices.ContainsFunc(r.flowsRestartedBy(id), r.isInDoubt):
+			return fmt.Errorf("%w: %s", dag.ErrRefused, conflict.RestartsStepInDoubt)
+		}
+		r.omit(&events[i], r.omittedNodes(id))
+	}
+	d, err := r.sim.Decide(events...)
+	if err != nil {
+		return err
+	}
+	for _, event := range events {
+		if err := r.checkConflicts(event, &d, accepted); err != nil {
+			return err
+		}
+	}
+	_, err = r.apply(events...)
+	return err
+}
+
+// Skip simulates [heddle.Run.Skip]. Call Drain afterwards to run the work that follows. If the skip is refused, the test
+// fails immediately. To pass options or to expect a refusal, use [Run.TrySkip].
+func (r *Run) Skip(path string) {
+	r.e.t.Helper()
+	if err := r.TrySkip(path, heddle.DismissOptions{}); err != nil {
+		r.e.t.Fatalf("sdktest: skip %q: %v", path, err)
+	}
+}
+
+// TrySkip is like Skip, but takes the options of [heddle.Run.Skip]. If the skip is refused, it changes nothing and
+// returns an error that wraps [heddle.ErrRefused].
+func (r *Run) TrySkip(path string, opts heddle.DismissOptions) error {
+	r.e.t.Helper()
+	defer r.e.lock()()
+	return asRefusal(r.skip(path, despite{names: opts.Despite}))
+}
+
+func (r *Run) skip(path string, accepted despite) error {
+	r.e.t.Helper()
+	wasOver, target := r.over(), r.sim.Node(r.find(path))
+	if target.ID == dag.Root && (r.lone || r.isSingle(1)) {
+		target = r.sim.Node(1)
+	}
+	jobs := []dag.ID{target.ID}
+	if target.IsBatch {
+		failures, err := r.sim.Decide(dag.Event{Kind: dag.SelectFailures, Node: target.ID})
+		if err != nil {
+			return err
+		}
+		jobs = failures.Selected
+	}
+	var events []dag.Event
+	for _, id := range jobs {
+		events = append(events, dag.Event{Kind: dag.Dismiss, Node: id, Outcome: dag.Skipped, Recheck: target.IsBatch})
+	}
+	if err := r.applyDismissals(events, accepted); err != nil {
+		return err
+	}
+	for _, id := range jobs {
+		r.jobs[id].err = errtext.SkippedManually
+	}
+	r.keep()
+	r.checkScheduleAllows(wasOver)
 	return nil
 }
 

@@ -24,7 +24,9 @@ func (r *Run) Rerun(path string, opts ...heddle.RerunOptions) {
 		r.e.t.Fatalf("sdktest: rerun %q: there are %d RerunOptions; pass at most one", path, len(opts))
 	}
 	var args []byte
+	only := false
 	for _, o := range opts {
+		only = o.Only
 		if o.Args == nil {
 			continue
 		}
@@ -35,19 +37,19 @@ func (r *Run) Rerun(path string, opts ...heddle.RerunOptions) {
 		}
 	}
 	defer r.e.lock()()
-	if err := r.rerun(path, args); err != nil {
+	if err := r.rerun(path, args, only); err != nil {
 		r.e.t.Fatalf("sdktest: rerun %q: %v", path, err)
 	}
 }
 
 // rerun reruns the node at a path. Unless args is empty, they replace its arguments.
-func (r *Run) rerun(path string, args []byte) error {
+func (r *Run) rerun(path string, args []byte, only bool) error {
 	r.e.t.Helper()
 	wasOver := r.over()
 	if len(args) > 0 {
 		path = cmp.Or(path, attempt.LoneJobPath)
 	}
-	event := dag.Event{Kind: dag.Rerun, Node: r.find(path)}
+	event := dag.Event{Kind: dag.Rerun, Node: r.find(path), Only: only}
 	j := r.jobs[event.Node]
 	if len(args) > 0 && j.spec == nil {
 		return errors.New("a batch or a wait node has no arguments to replace")
@@ -55,6 +57,11 @@ func (r *Run) rerun(path string, args []byte) error {
 	d, err := r.sim.Decide(event)
 	if err != nil {
 		return err
+	}
+	if only {
+		if err := r.checkConflicts(event, &d, despite{}); err != nil {
+			return err
+		}
 	}
 	event.Replaced = r.replacedNodes(jobsThatStartOver(r.sim.Nodes(), d))
 	if err := r.command(event); err != nil {

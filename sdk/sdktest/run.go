@@ -131,7 +131,7 @@ func (e *Engine) begin(s *heddlev1.Submission) (*Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.sim.IsDelayed = r.isDelayed
+	r.sim.IsDelayed, r.sim.HadAttempt = r.isDelayed, r.hadAttempt
 	r.record(wire, graph, 1)
 	for _, n := range r.sim.Nodes() {
 		r.jobs[n.ID].node = n

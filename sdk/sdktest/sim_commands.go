@@ -63,11 +63,11 @@ func (s *simServer) rerun(req *heddlev1.RerunRequest) (*heddlev1.RerunResponse, 
 	if err != nil {
 		return nil, err
 	}
-	if len(req.GetOtherNodes()) > 0 {
-		return nil, notSimulated("other_nodes in a rerun")
+	if len(req.GetOtherNodes()) > 0 || req.GetUnstarted() {
+		return nil, notSimulated("other_nodes or unstarted in a rerun")
 	}
 	before := slices.Clone(r.sim.Nodes())
-	if err := r.rerun(req.GetPath(), req.GetArgs()); err != nil {
+	if err := r.rerun(req.GetPath(), req.GetArgs(), req.GetOnly()); err != nil {
 		return nil, err
 	}
 	return &heddlev1.RerunResponse{Jobs: r.countRevived(before)}, nil

@@ -290,9 +290,11 @@ func TestFinishingARunWithoutOneItem(t *testing.T) {
 	_, section, _ := strings.Cut(readFile(t, "../../docs/repairs.md"), "## One item can never succeed")
 	_, commands, _ := strings.Cut(section, "```sh\n")
 	commands, _, _ = strings.Cut(commands, "```")
-	for command := range strings.Lines(strings.ReplaceAll(commands, "RUN", id)) {
-		s.want(s.line(strings.TrimPrefix(command, "heddle ")), exitDone)
-	}
+	command, _, _ := strings.Cut(strings.ReplaceAll(commands, "RUN", id), "\n")
+	command = strings.TrimPrefix(command, "heddle ")
+	s.want(s.line(command+" --dry-run"), exitDone, "would skip 1 job")
+	s.want(s.line(command+" --result 1"), exitUsage, "not both")
+	s.want(s.line(command+" --yes"), exitDone, "skipped 1 job")
 	s.want(s.line("watch "+id), exitDone)
 	sum, err := total.ResultOf(t.Context(), s.client.Run(id), "total")
 	if calls := s.calls.Load(); err != nil || sum != 41+1 || calls != 3 {

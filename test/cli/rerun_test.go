@@ -115,9 +115,12 @@ func TestRetryThenRerunOfATotal(t *testing.T) {
 	if calls := s.calls.Load(); calls != 6 {
 		t.Errorf("the parts have run %d times, want 4 and one for each repair", calls)
 	}
-	s.want(run("rerun kind:part workflow:RUN --dry-run"), exitDone, "would rerun 5 jobs")
-	s.want(run("rerun kind:part workflow:RUN -y"), exitDone, "with 3 other nodes of its run, running 5 jobs again")
+	s.want(run("rerun kind:part workflow:RUN --dry-run"), exitDone, "would rerun 4 jobs", "5 jobs that had succeeded would run again", "(--only)")
+	s.want(run("rerun kind:part workflow:RUN -y"), exitDone, "rerun 4 jobs")
 	s.want(run("watch RUN"), exitDone)
+
+	s.want(run("rerun RUN/parts/part1 --only --wait"), exitDone, "running 1 job again", `out of date: "report"`)
+	s.want(run("rerun RUN/report --wait"), exitDone)
 
 	follower := heddle.NewWorkflow("follower")
 	follower.Add(s.parts(1)[0]).After(follower.Add(heddle.Ended(id, heddle.EndedOptions{Name: "sum"})))
@@ -297,7 +300,6 @@ func TestScheduledRunsAreRerunInTurn(t *testing.T) {
 	s.want(s.line("show "+latest), exitDone, "yearly, for ")
 	printed, _, exitCode := background(t, "-e", s.url, "rerun", "kind:load", "-y")
 	printed.await(t, "2 runs of the schedule yearly, for ")
-	printed.await(t, "must wait until")
 	wantYears(first+1, first, first)
 	gate <- struct{}{}
 	wantYears(first+1, first, first, first+1)

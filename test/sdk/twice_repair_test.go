@@ -101,14 +101,45 @@ var twiceRepairCases = []twiceCase{
 		wf.Add(a.job("load", thrice)).After(check)
 		wf.Add(a.job("alert", thrice)).After(check.On(heddle.Skipped))
 	}, "load", "check"), "succeeded, refused, succeeded, ok, succeeded | check#1/3 alert#1/3 check#2/4 load#1/3"},
-	{"a rerun is refused while a job after it is under way", func(s stage, a *actor) []string {
+	{"a rerun takes back a job that has had no attempt", func(s stage, a *actor) []string {
 		wf := heddle.NewWorkflow(a.kind.Name())
 		wf.Add(a.job("later", heddle.JobOptions{Delay: time.Hour})).After(wf.Add(a.job("first", thrice)))
 		run := s.put(wf)
-		seen := []string{run.end("first"), run.rerun("first")}
+		seen := []string{run.end("first"), run.rerun("first"), run.end("first")}
 		run.cancel()
 		return append(seen, run.end(""))
-	}, "succeeded, refused, cancelled | first#1/3"},
+	}, "succeeded, ok, succeeded, cancelled | first#1/3 first#2/4"},
+	{"a rerun of one item leaves the work after its batch alone", func(s stage, a *actor) []string {
+		wf := heddle.NewWorkflow(a.kind.Name())
+		item := wf.Batch("item")
+		item.Add(a.job("send", thrice, "key")).After(item.Add(a.job("render", thrice)))
+		wf.Add(a.job("report", thrice)).After(item)
+		run, only := s.put(wf), heddle.RerunOptions{Only: true}
+		return []string{run.end(""), run.rerun("item/send", only), run.end(""), run.rerun("item", only), run.end("")}
+	}, "succeeded, ok, succeeded, ok, succeeded | render#1/3 send#1/3 new report#1/3 send#2/4 new render#2/4 send#3/5 new"},
+	{"a skipped item starts none of its later jobs, until it is rerun", func(s stage, a *actor) []string {
+		wf := heddle.NewWorkflow(a.kind.Name())
+		item := wf.Batch("item")
+		item.Add(a.job("send", thrice)).After(item.Add(a.job("render", thrice, "final", "ok")))
+		wf.Add(a.job("report", thrice)).After(item)
+		run := s.put(wf)
+		run.end("")
+		return []string{
+			run.skip("item/send"), run.skip("item"), run.end(""), run.end("item/render"), run.skip("item"),
+			run.rerun("item/render", heddle.RerunOptions{Only: true}), run.end(""),
+		}
+	}, "refused, ok, succeeded, skipped, refused, ok, succeeded | render#1/3 report#1/3 render#2/4 send#1/3"},
+	{"a skip loses no refund", func(s stage, a *actor) []string {
+		wf := heddle.NewWorkflow(a.kind.Name())
+		item := wf.Batch("item")
+		item.Add(a.job("refund", thrice, "final", "ok")).After(item.Add(a.job("ship", thrice, "final")).On(heddle.Failed))
+		run := s.put(wf)
+		run.end("")
+		seen := []string{run.skip("item"), run.skip("item/ship", "refund")}
+		run.retry("item/refund")
+		run.end("")
+		return append(seen, run.skip("item"), run.skip("item", "refund"), run.end(""))
+	}, "refused, refused, refused, ok, succeeded | ship#1/3 refund#1/3 refund#2/4"},
 	{"a flow is rerun as a whole", single(func(f *heddle.Flow, a *actor, n int) (int, error) {
 		return n, a.run(f, "child", "key")
 	}, func(_ stage, a *actor, r staged) []string {

@@ -13,6 +13,8 @@ type stagedSafety interface {
 	giveUp(path string)
 	// dismissDespite returns "ok", or why it has failed.
 	dismissDespite(path string, names ...string) string
+	// skip returns "ok", or why it has failed.
+	skip(path string, despite ...string) string
 	// handle returns the run as a client sees it.
 	handle() *heddle.Run
 }
@@ -22,6 +24,14 @@ func (r memoryRun) giveUp(path string) { r.run.GiveUp(path) }
 
 func (r engineRun) handle() *heddle.Run { return r.run }
 func (r memoryRun) handle() *heddle.Run { return r.e.Client().Run(r.run.ID()) }
+
+func (r engineRun) skip(path string, despite ...string) string {
+	return accepted(r.run.Skip(r.ctx, path, "", heddle.DismissOptions{Despite: despite}))
+}
+
+func (r memoryRun) skip(path string, despite ...string) string {
+	return accepted(r.run.TrySkip(path, heddle.DismissOptions{Despite: despite}))
+}
 
 func (r engineRun) dismissDespite(path string, names ...string) string {
 	return accepted(r.run.Dismiss(r.ctx, path, json.RawMessage("null"), "", heddle.DismissOptions{Despite: names}))

@@ -307,7 +307,7 @@ func (q *Queries) PlannedJobsByRange(ctx context.Context, arg PlannedJobsByRange
 
 const repairTimes = `-- name: RepairTimes :many
 SELECT DISTINCT a.at FROM (SELECT i.at, i.action FROM audit i WHERE i.workflow_id = $1 ORDER BY i.id DESC LIMIT $2::int4) a
- WHERE a.action IN ('retry', 'rerun', 'dismiss')
+ WHERE a.action IN ('retry', 'rerun', 'dismiss', 'skip')
 `
 
 type RepairTimesParams struct {
@@ -341,9 +341,9 @@ SELECT r.id::uuid AS id, l.at, l.action, coalesce(l.node, 0)::int4 AS node, coal
        p.starts::timestamptz[] AS idle_starts, p.ends::timestamptz[] AS idle_ends,
        (SELECT max(i.at) FROM audit i WHERE i.workflow_id = r.id AND i.action = 'rerun' AND i.node <= r.top_node)::timestamptz AS restarted_at
   FROM (SELECT u.id, u.top_node FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS top_node) u
-         WHERE EXISTS (SELECT FROM audit i WHERE i.workflow_id = u.id AND i.action IN ('retry', 'rerun', 'dismiss') OFFSET 0) OFFSET 0) r
+         WHERE EXISTS (SELECT FROM audit i WHERE i.workflow_id = u.id AND i.action IN ('retry', 'rerun', 'dismiss', 'skip') OFFSET 0) OFFSET 0) r
  CROSS JOIN LATERAL (SELECT i.at, i.action, i.node, i.author FROM audit i
-                      WHERE i.workflow_id = r.id AND i.action || '' IN ('retry', 'rerun', 'dismiss') ORDER BY i.id DESC LIMIT 1) l
+                      WHERE i.workflow_id = r.id AND i.action || '' IN ('retry', 'rerun', 'dismiss', 'skip') ORDER BY i.id DESC LIMIT 1) l
  CROSS JOIN LATERAL (SELECT array_agg(i.finished_at) AS starts, array_agg(i.undone_at) AS ends FROM attempts i
                       WHERE i.workflow_id = r.id AND i.node <= r.top_node AND i.undone_at IS NOT NULL
                         AND i.workflow_id BETWEEN $3::uuid AND $4::uuid) p

@@ -238,7 +238,7 @@ func (q *Queries) LastChanges(ctx context.Context, arg LastChangesParams) ([]Las
 
 const mayBeOutOfDate = `-- name: MayBeOutOfDate :one
 SELECT (EXISTS (SELECT FROM run_waits w WHERE w.workflow_id = $1 AND w.node = $2::int4)
-     OR EXISTS (SELECT FROM audit a WHERE a.workflow_id = $1 AND a.action IN ('retry', 'rerun', 'dismiss'))
+     OR EXISTS (SELECT FROM audit a WHERE a.workflow_id = $1 AND a.action IN ('retry', 'rerun', 'dismiss', 'skip'))
     AND EXISTS (SELECT FROM edges e WHERE e.workflow_id = $1 AND e.child = $2::int4))::bool
 `
 
@@ -378,7 +378,7 @@ const recentlyRepairedRuns = `-- name: RecentlyRepairedRuns :many
 SELECT r.workflow_id::uuid
   FROM (SELECT a.workflow_id, max(a.at) AS at FROM audit a
          WHERE a.action NOT IN ('append', 'signal', 'signal not taken', 'signal dropped') AND a.at > now() - interval '1 day'
-           AND a.action IN ('retry', 'rerun', 'dismiss')
+           AND a.action IN ('retry', 'rerun', 'dismiss', 'skip')
          GROUP BY a.workflow_id ORDER BY 2 DESC OFFSET 0) r
  WHERE EXISTS (SELECT FROM workflows w WHERE w.id = r.workflow_id OFFSET 0)
  ORDER BY r.at DESC LIMIT $1::int4
@@ -463,7 +463,7 @@ const runsAffectedByRepairs = `-- name: RunsAffectedByRepairs :many
 SELECT r.id::uuid FROM unnest($1::uuid[]) r (id)
  WHERE EXISTS (SELECT FROM workflows w WHERE w.id = r.id OFFSET 0)
    AND EXISTS (SELECT FROM (SELECT r.id AS run UNION ALL (SELECT i.target FROM run_waits i WHERE i.workflow_id = r.id OFFSET 0)) t
-                WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = t.run AND a.action IN ('retry', 'rerun', 'dismiss') OFFSET 0) OFFSET 0)
+                WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = t.run AND a.action IN ('retry', 'rerun', 'dismiss', 'skip') OFFSET 0) OFFSET 0)
 `
 
 // The facts from which package outofdate decides which results predate a repair.
@@ -594,7 +594,7 @@ SELECT w.node, ended.finished_at, w.target::uuid AS target,
   FROM (SELECT i.node, i.target, i.target_node, i.path FROM run_waits i WHERE i.workflow_id = $1 OFFSET 0) w
  CROSS JOIN LATERAL (SELECT f.finished_at FROM finished_jobs f
                       WHERE f.workflow_id = $1 AND f.node = w.node AND f.outcome + 0 = 1 AND coalesce(f.flags, 0) & (16 | 268435456) = 0 LIMIT 1) ended
- WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = w.target AND a.action IN ('retry', 'rerun', 'dismiss') AND a.at > ended.finished_at OFFSET 0)
+ WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = w.target AND a.action IN ('retry', 'rerun', 'dismiss', 'skip') AND a.at > ended.finished_at OFFSET 0)
  LIMIT $2::int4
 `
 

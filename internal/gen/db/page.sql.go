@@ -894,7 +894,7 @@ func (q *Queries) FinishedStrips(ctx context.Context, arg FinishedStripsParams) 
 
 const jobActions = `-- name: JobActions :many
 (SELECT a.id, COALESCE(a.node, 0)::int4 AS node, a.at, a.action, COALESCE(a.note, '')::text AS note, COALESCE(a.author, '')::text AS author FROM audit a
-  WHERE a.workflow_id = $1 AND a.node = $2::int4 AND a.action IN ('retry', 'rerun', 'cancel', 'force cancel', 'dismiss', 'leave out', 'give up', 'run now', 'signal', 'reject', 'marked', 'dismiss mark', 'waive undo', 'replace answer')
+  WHERE a.workflow_id = $1 AND a.node = $2::int4 AND a.action IN ('retry', 'rerun', 'cancel', 'force cancel', 'dismiss', 'skip', 'leave out', 'give up', 'run now', 'signal', 'reject', 'marked', 'dismiss mark', 'waive undo', 'replace answer')
   ORDER BY a.id DESC LIMIT $3)
 UNION ALL
 (SELECT a.id, COALESCE(a.node, 0), a.at, a.action, COALESCE(a.note, ''), COALESCE(a.author, '') FROM audit a

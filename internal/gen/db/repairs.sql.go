@@ -168,6 +168,37 @@ func (q *Queries) CountReplaceable(ctx context.Context, arg CountReplaceablePara
 	return items, nil
 }
 
+const jobsWithSteps = `-- name: JobsWithSteps :many
+SELECT r.node::int4 AS node FROM (SELECT unnest($1::int4[]) AS node) r
+ WHERE EXISTS (SELECT FROM steps s WHERE s.workflow_id = $2 AND s.node = r.node AND ascii(s.name) <> 21 OFFSET 0)
+`
+
+type JobsWithStepsParams struct {
+	Nodes []int32
+	ID    uid.Workflow
+}
+
+// Those of some jobs that have a stored step. See internal/payload/failedstep for chr(21).
+func (q *Queries) JobsWithSteps(ctx context.Context, arg JobsWithStepsParams) ([]int32, error) {
+	rows, err := q.db.Query(ctx, jobsWithSteps, arg.Nodes, arg.ID)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []int32
+	for rows.Next() {
+		var node int32
+		if err := rows.Scan(&node); err != nil {
+			return nil, err
+		}
+		items = append(items, node)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const keptAnswer = `-- name: KeptAnswer :many
 SELECT c.answer FROM batches b
  CROSS JOIN LATERAL (SELECT i.answer FROM calls i WHERE i.workflow_id = b.workflow_id AND i.node = b.parent AND i.child = b.node OFFSET 0) c
@@ -388,6 +419,23 @@ type SetOptionsParams struct {
 // Of jobs that have ended or have not.
 func (q *Queries) SetOptions(ctx context.Context, arg SetOptionsParams) error {
 	_, err := q.db.Exec(ctx, setOptions, arg.Ids, arg.Nodes, arg.Opts)
+	return err
+}
+
+const setSkipReasons = `-- name: SetSkipReasons :exec
+UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), error = $1::text, error_codes = ''
+  FROM (SELECT unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node) r
+ WHERE f.workflow_id = ANY(ARRAY[r.id]) AND f.node = r.node
+`
+
+type SetSkipReasonsParams struct {
+	Reason string
+	Ids    []uid.Workflow
+	Nodes  []int32
+}
+
+func (q *Queries) SetSkipReasons(ctx context.Context, arg SetSkipReasonsParams) error {
+	_, err := q.db.Exec(ctx, setSkipReasons, arg.Reason, arg.Ids, arg.Nodes)
 	return err
 }
 

@@ -31,10 +31,12 @@ type Batch struct {
 	Name   string
 }
 
-// Repair is a retry or dismissal that the rules have decided, with the facts that they do not know.
+// Repair is a retry, a dismissal or a rerun of single items that the rules have decided, with the facts that they do not know.
 type Repair struct {
 	Decision    *dag.Decision
 	IsDismissal bool
+	// IsRerun accepts all work that has started, because a rerun repeats work on purpose.
+	IsRerun bool
 	// Despite has the names and kinds of the work that the caller accepts.
 	Despite []string
 	// Callers has the job that asks for the repair, and the flows around it.
@@ -64,7 +66,7 @@ func (r *Repair) Check() (accepted []string, err error) {
 		case !r.IsInBranch(job.ID, job.Batch) || slices.Contains(r.Callers, job.ID) || (job.IsPending && !r.runsAhead(&job)):
 		case job.IsOpenFlow || job.IsRunning && r.IsDismissal:
 			continuing = append(continuing, job)
-		case r.accepts(&job):
+		case r.IsRerun || r.accepts(&job):
 			others = append(others, job)
 		default:
 			unaccepted = append(unaccepted, job)
@@ -79,7 +81,7 @@ func (r *Repair) Check() (accepted []string, err error) {
 		}
 	}
 	for _, name := range r.Calls {
-		if call := (Job{Name: name}); slices.Contains(r.Despite, name) {
+		if call := (Job{Name: name}); r.IsRerun || slices.Contains(r.Despite, name) {
 			others = append(others, call)
 		} else {
 			unaccepted = append(unaccepted, call)

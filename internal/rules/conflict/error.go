@@ -19,6 +19,7 @@ const (
 	TrialNotIsolated
 	TooManyAdded
 	RestartsStepInDoubt
+	RerunBlocked
 )
 
 var causeTexts = map[Cause]string{
@@ -29,6 +30,8 @@ var causeTexts = map[Cause]string{
 	TooManyAdded: "too many added jobs would have to wait for the repair; let them finish or cancel them, and then repair the failure by its path",
 	RestartsStepInDoubt: "the flow would continue, and resend an email that " + errcode.MayHaveBeenDelivered +
 		"; dismiss the flow itself, or retry it with the include-omitted option (--include-omitted)",
+	RerunBlocked: "the rerun would reach a job that has had an attempt and has not finished, or a cancelled batch; " +
+		"wait for that job or cancel it, or narrow the rerun with the unstarted or only option (--unstarted, --only)",
 }
 
 // String returns the reason and the remedy, without the names of any jobs.
