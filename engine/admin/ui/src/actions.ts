@@ -9,7 +9,7 @@ import { capital, plural } from "./format.ts";
 import type { CancelResponse, Job } from "./gen/api.ts";
 import { isFlow } from "./jobrow.tsx";
 import { moveAction } from "./move.ts";
-import { extentOf, forceOption, RERUN_TEXT, rerunOptions } from "./operations.ts";
+import { extentOf, forceOption, narrowingOf, RERUN_TEXT, rerunOptions } from "./operations.ts";
 import { actionWithQuestion, confirmRecipients, nodeAddress, perform, type Action, type Warning } from "./perform.ts";
 import { planOf } from "./plan.ts";
 import { downstream, flowRetries, groupRetries, jobRetries, requireOutOfDate, runAnyway } from "./retries.ts";
@@ -167,7 +167,7 @@ export function remove(t: Target, word: keyof typeof deletionTexts): Action {
 function rerun(t: Target): Action {
   const label = t.node === 0 ? "Rerun" : "Rerun from here";
   const oldArgs = t.trouble?.queue ? t.trouble.argsJson : undefined;
-  const narrowed = ({ only = false, unstarted = false }: Options) => ({ ...nodeAddress(t), only, unstarted });
+  const narrowed = (options: Options) => ({ ...nodeAddress(t), ...narrowingOf(options) });
   return actionWithQuestion({ label, effect: t.node === 0 ? "Repeats all jobs, including those that succeeded" : "Repeats it and everything after it, or only this item" }, {
     title: t.node === 0 ? `Rerun all of ${t.label}?` : `Rerun from ${t.label}?`,
     text: RERUN_TEXT,
@@ -304,7 +304,7 @@ function dismissMark(t: Target): Action {
 function dismiss(t: Target): Action {
   return actionWithQuestion({ label: "Count as succeeded", effect: "Dependent jobs continue as if it had succeeded" }, {
     title: `Count ${t.label} as succeeded?`,
-    text: `It counts as succeeded from now on, and the work that depends on it continues.${canSkip(t) ? " To give up the item instead, choose Skip this item." : ""}${t.trouble?.markOpen ? " Its compensation status is still listed as a problem." : ""} The CLI equivalent is heddle dismiss.`,
+    text: `It counts as succeeded from now on, and the work that depends on it continues.${canSkip(t) ? " To give up the item instead, choose \"Skip this item\"." : ""}${t.trouble?.markOpen ? " Its compensation status is still listed as a problem." : ""} The CLI equivalent is heddle dismiss.`,
     action: "Count as succeeded",
     note: true,
   }, async (a) => {
@@ -321,7 +321,7 @@ function skip(t: Target, word: "job" | "item" | "batch"): Action {
   const effect = isJob ? "It counts as skipped, so the jobs that need its success" : "Its failed and cancelled jobs count as skipped, so the jobs that need their success";
   const action = actionWithQuestion({ label, effect: "Dependent jobs never start, and the run continues" }, {
     title: `Skip ${name}?`,
-    text: `${effect} never start, and the rest of the run continues. Count as succeeded would run those jobs. The CLI equivalent is heddle dismiss --skip.`,
+    text: `${effect} never start, and the rest of the run continues. "Count as succeeded" would run those jobs.`,
     action: label,
     note: true,
   }, async (a) => {

@@ -63,6 +63,11 @@ export const rerunOptions: Option[] = [
   { name: "unstarted", label: "Omit jobs whose dependents have started" },
 ];
 
+/** The fields of a request for those options. Unset ones are omitted, because an older leader rejects unknown fields in JSON. */
+export function narrowingOf({ only, unstarted }: Options): Pick<Counted, "only" | "unstarted"> {
+  return { ...(only ? { only } : {}), ...(unstarted ? { unstarted } : {}) };
+}
+
 const words: Record<Bulk, Words> = {
   ACTION_UNSPECIFIED: { verb: "Do", text: "", on: [] },
   ACTION_POST: { verb: "Post", does: "Post a message to", flows: true, text: "Each flow gets the message once.", nothing: "none is an open flow", on: openStates },
@@ -72,8 +77,8 @@ const words: Record<Bulk, Words> = {
     verb: "Run again from a call", flows: true, danger: true, on: [...openStates, "succeeded", "failed", "cancelled"],
     text: "Each flow discards the results of its last call with that name and of all later calls, and repeats them. Their earlier effects are not undone.",
   },
-  ACTION_DISMISS: { verb: "Count as succeeded", does: "Count", after: " as succeeded", text: "They count as succeeded from now on, so the jobs that depend on them run. To give up their items instead, choose Skip these items.", ofFlows: "They count as succeeded from now on, and the work that depends on them continues. They do not run again, and compensated work is not restored.", on: ["failed", "cancelled"] },
-  SKIP: { verb: "Skip these items", does: "Skip", notFlows: true, text: "They count as skipped, so the jobs that need their success never start, and their workflows continue without them. Count as succeeded would run those jobs.", on: ["failed", "cancelled"] },
+  ACTION_DISMISS: { verb: "Count as succeeded", does: "Count", after: " as succeeded", text: "They count as succeeded from now on, so the jobs that depend on them run. To give up their items instead, choose \"Skip these items\".", ofFlows: "They count as succeeded from now on, and the work that depends on them continues. They do not run again, and compensated work is not restored.", on: ["failed", "cancelled"] },
+  SKIP: { verb: "Skip these items", does: "Skip", notFlows: true, text: "They count as skipped, so the jobs that need their success never start, and their workflows continue without them. \"Count as succeeded\" would run those jobs.", on: ["failed", "cancelled"] },
   ACTION_MOVE: { verb: "Move", text: "", on: ["blocked", "scheduled", "available", "retryable"] },
   ACTION_RERUN: { verb: "Rerun", notFlows: true, danger: true, text: `${RERUN_TEXT} The work after them runs again too.`, on: ["succeeded", "failed", "cancelled"] },
   ACTION_DISMISS_MARK: { verb: "Resolve", flows: true, text: "Confirm after you have manually undone the remaining work of these flows. Their compensation statuses are then no longer listed as problems, and retention may remove the runs. The flows keep their outcomes.", nothing: "none has an unresolved compensation problem", on: ["failed", "cancelled", "succeeded"] },
@@ -117,7 +122,7 @@ const JOBS_TRIED_FIRST = 10;
 /** What an action would change, as the engine counts it. */
 export interface Extent {
   jobs: number;
-  /** Workflows that it takes because of their own tag. */
+  /** Workflows that it takes because of their own tag or tenant. */
   tagged: number;
   /** Jobs that a cancel leaves alone without force. */
   spared: number;
@@ -174,7 +179,7 @@ export async function extentOf(action: Bulk, selection: Selection, how: Counted 
     jobs,
     tagged,
     notes: [
-      ...(tagged > 0 ? [`This includes ${countText(tagged, "workflow")} with that tag.`] : []),
+      ...(tagged > 0 ? [`This includes ${countText(tagged, "workflow")} with that ${selection.filter?.tag ? "tag" : "tenant"}.`] : []),
       ...(counted.notes ?? []),
       ...startedNotes(counted.startedRuns),
     ],
@@ -226,7 +231,7 @@ export async function startBulk(action: Bulk, chosen: Selection, settings: BulkS
     const how = (options: Options, despite: string[]): Counted => ({
       ...(fromCall ? { fromCall } : {}), recommended: recommended ?? false, despite,
       includeOmitted: options.includeOmitted ?? repeats?.includeOmitted ?? false, downstream: options.downstream ?? false, force: options.force ?? false,
-      only: options.only ?? false, unstarted: options.unstarted ?? false,
+      ...narrowingOf(options),
     });
     const count = cachedExtents(action, selection);
     const extent = await count(how({}, repeats?.despite ?? []));
