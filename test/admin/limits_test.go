@@ -63,7 +63,7 @@ func TestLimit(t *testing.T) {
 	uses := heddle.JobOptions{Uses: []string{"smtp/gmail.com"}}
 
 	p := open(t, s.url, "/limits", wide)
-	p.sees("No limits yet", "No jobs are waiting or running")
+	p.sees("No limits yet", "No resources are in use")
 	p.picture("limits-empty")
 	p.click("New limit")
 	p.sees("A trailing *")

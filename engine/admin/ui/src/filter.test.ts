@@ -116,3 +116,7 @@ test("every short search line survives being written and read again", () => {
     }
   }
 });
+
+test("an address beside a kind gets the name of its filter", () => {
+  equal(repeatedName("p1@example.com kind:smtp"), '"p1@example.com" has no filter name; write args:p1@example.com to search the arguments');
+});

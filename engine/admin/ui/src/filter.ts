@@ -53,6 +53,9 @@ const examples: Record<TokenName, string> = {
   attempt: "attempt:cutoff", open: "open:2h or open:2026-11-20T14:00", resolved: "resolved:yes or resolved:no", within: "within:3", card: "card:3",
 };
 
+/** For a search without results. Jobs often have no address, so finding none does not mean that no email was sent. */
+export const ID_HINT = "If jobs store only an ID, such as a customer number, search for that ID.";
+
 /** What follows at: for the flows that stand at no call. */
 export const NO_CALL = "-";
 
@@ -107,6 +110,8 @@ export function parseTokens(line: string): Token[] {
 export function repeatedName(line: string): string | undefined {
   const seen = new Map<string, string>();
   for (const [{ name }, word] of readWords(line)) {
+    const address = name === "kind" && seen.has(name) ? [seen.get(name), word].find((w) => /^[^:]+@/.test(w!)) : undefined;
+    if (address) return `"${address}" has no filter name; write ${token("args", address)} to search the arguments`;
     if (seen.has(name)) return `"${seen.get(name)}" and "${word}" both set ${name}:, but each filter can be used only once; remove one, or use quotes if you meant one value with spaces`;
     seen.set(name, word);
   }

@@ -145,6 +145,8 @@ function isLocalCaller(name: string): boolean {
 
 function Search({ field }: { field: { current: HTMLInputElement | null } }): JSX.Element {
   const submit = (text: string): void => {
+    const problem = globalSearchOf(text) ? undefined : repeatedName(text);
+    if (problem) return toast(problem, "error"); // the text stays in the field, to be corrected
     const tokens = parseTokens(text);
     const only = tokens.length === 1 && !repeatedName(text) && typeof filterOf(tokens, [], 0) !== "string" ? tokens[0] : undefined;
     if (only?.name === "id") go(`/jobs/${only.value}`);
@@ -158,7 +160,7 @@ function Search({ field }: { field: { current: HTMLInputElement | null } }): JSX
     <form class="find" role="search" aria-label="All jobs" onSubmit={(e) => { e.preventDefault(); submit(field.current?.value ?? ""); }}>
       <Icon name="search" />
       <input
-        ref={field} type="search" aria-label="Search jobs and workflows" placeholder="Address, key, name, id or filters" spellcheck={false} autocomplete="off" autocapitalize="off"
+        ref={field} type="search" aria-label="Search jobs and workflows" placeholder="Argument, key, name, id or filters" spellcheck={false} autocomplete="off" autocapitalize="off"
         onKeyDown={(e) => { if (e.key === "Escape") e.currentTarget.blur(); }}
       />
       <kbd aria-hidden="true">/</kbd>

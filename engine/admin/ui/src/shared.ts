@@ -38,7 +38,7 @@ export { deedOf, noteOf, wasDone } from "./deeds.ts";
 export { planDespite } from "./despite.ts";
 export { faultsOf, faultsOfDecision, faultsOfLimit, faultsOfSchedule, faultsOfSubmission, warningOfSchedule } from "./errtext.ts";
 export { Export } from "./export.tsx";
-export { globalSearchOf, statesOf, token, tokensOf, writeTokens, filterOf, NO_CALL, parseTokens, repeatedName, withToken } from "./filter.ts";
+export { globalSearchOf, ID_HINT, statesOf, token, tokensOf, writeTokens, filterOf, NO_CALL, parseTokens, repeatedName, withToken } from "./filter.ts";
 export { FirstJob } from "./first.tsx";
 export { FlowState } from "./flowrow.tsx";
 export { secondsOf, spanText, timestampOf, timeText, trimIfEdited } from "./form.ts";

@@ -1,7 +1,7 @@
 import type { JSX } from "preact";
 import { isOperator } from "../access.ts";
 import { Dialog } from "../components/dialog.tsx";
-import { Loading } from "../components/notice.tsx";
+import { Loading, Notice } from "../components/notice.tsx";
 import { Table, type Column } from "../components/table.tsx";
 import { Ago } from "../components/time.tsx";
 import { toast } from "../components/toast.tsx";
@@ -47,7 +47,7 @@ function Waiting(): JSX.Element {
           </div>
         )}
       </Loading>
-      {open && isOperator.value ? <Decide key={open} id={open} /> : null}
+      {open ? <Decide key={open} id={open} /> : null}
     </>
   );
 }
@@ -55,7 +55,7 @@ function Waiting(): JSX.Element {
 const columns: Column<Approval>[] = [
   {
     head: "Question", class: "bare whole",
-    cell: (a) => isOperator.value ? <a href={withQuery({ ask: idOf(a) })}><b>{a.question?.title}</b></a> : <b>{a.question?.title}</b>,
+    cell: (a) => <a href={withQuery({ ask: idOf(a) })}><b>{a.question?.title}</b></a>,
   },
   { head: "Run", cell: (a) => <a href={href(`/workflows/${a.workflowId}`)}>{a.workflow || a.name}</a> },
   { head: "Until", class: "bare", cell: (a) => (a.until ? <Ago at={a.until} /> : <span class="muted">no limit</span>) },
@@ -63,24 +63,31 @@ const columns: Column<Approval>[] = [
 
 /** One question in a window. */
 function Decide({ id }: { id: string }): JSX.Element {
-  const read = useLoad(`question ${id}`, async (signal) => (await call("JobService/Get", { id }, signal)).job ?? {});
+  const read = useLoad(`question ${id}`, async (signal) => (await call("JobService/Get", { id }, signal)).job ?? {}, 2000);
   const close = (): void => setQuery({ ask: null });
   const question = read.data?.argsJson && read.data.kind === "heddle.approval" ? JSON.parse(read.data.argsJson) as Question : {};
   const [workflowId, node] = id.split("/");
   return (
     <Dialog title={question.title ?? "Question"} close={close}>
       <Loading of={read}>
-        {() => (
+        {(job) => (job.finishedAt || !isOperator.value ? (
+          <>
+            {question.text ? <p class="told">{question.text}</p> : null}
+            <Notice>{job.finishedAt ? `This request is closed. ${outcome(job.state, job.error)}.` : "Answering needs the role operator."}</Notice>
+            <div class="row actions"><button type="button" onClick={close}>Close</button></div>
+          </>
+        ) : (
           <Ask
             question={question} back={close}
             decide={async (decision) => {
               const a = await call("ApprovalService/Decide", { workflowId: workflowId!, node: Number(node), decision });
-              toast(outcome(a.state, a.error, a.notTaken));
+              const text = outcome(a.state, a.error, a.notTaken);
+              toast(a.notTaken ? `Your answer was ignored. ${text}` : text, a.notTaken ? "error" : "done");
               refresh();
               close();
             }}
           />
-        )}
+        ))}
       </Loading>
     </Dialog>
   );

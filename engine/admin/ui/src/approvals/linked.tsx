@@ -8,7 +8,7 @@ import { outcome } from "./outcome.ts";
 
 /** The question of a link, for somebody without an account. */
 export function Linked({ link }: { link: string }): JSX.Element {
-  const read = useLoad(`link ${link}`, (signal) => call("ApprovalService/Open", { link }, signal));
+  const read = useLoad(`link ${link}`, (signal) => call("ApprovalService/Open", { link }, signal), 5000);
   const [outcomeText, setOutcomeText] = useState("");
   const title = read.data?.question?.title ?? "";
   useEffect(() => { if (title) document.title = title; }, [title]);

@@ -4,6 +4,7 @@ export function outcome(state: string | undefined, error = "", notTaken = false)
     case "STATE_SUCCEEDED": return notTaken ? "Already approved: the first answer counts" : "Approved";
     case "STATE_SKIPPED": return "The workflow no longer needs an answer";
     case "STATE_BLOCKED": return notTaken ? "Already answered: the first answer counts" : "Saved: the workflow will use your answer when it reaches this approval";
-    default: return `Not approved: ${error}`;
+    case "STATE_CANCELLED": return `Not approved: ${error || "the request was cancelled"}`;
+    default: return error ? `Not approved: ${error}` : "Not approved";
   }
 }

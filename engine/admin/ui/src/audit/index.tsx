@@ -24,7 +24,7 @@ export function Page(): JSX.Element {
   const types = type === "all" ? typeTabs.map((tab) => tab.value || "change") : [type].filter(Boolean);
   const conditions = { types, author: param("by"), action: param("action"), workflowId: param("run") };
   const list = useList<Deed>(`audit ${JSON.stringify(conditions)}`, async (page, signal) => {
-    const answer = await call("AuditService/List", { ...page, ...conditions }, signal);
+    const answer = await call("AuditService/List", { ...page, ...conditions, workflowId: await wholeId(conditions.workflowId, signal) }, signal);
     return { rows: answer.deeds ?? [], next: answer.nextPageToken ?? "", searchedBackTo: answer.searchedBackTo };
   }, (d) => d.id ?? "");
   return (
@@ -58,6 +58,13 @@ export function Page(): JSX.Element {
       </Loading>
     </>
   );
+}
+
+/** Completes the short ID that lists show. Any other text is returned as it is, for the engine to refuse. */
+async function wholeId(text: string, signal: AbortSignal): Promise<string> {
+  if (!/^[0-9a-f][0-9a-f-]{5,34}$/i.test(text)) return text;
+  const { ids = [] } = await call("WorkflowService/FindIds", { prefix: text, limit: 2 }, signal);
+  return ids.length === 1 ? ids[0]!.split("/")[0]! : text;
 }
 
 function Nothing({ filtered }: { filtered: boolean }): JSX.Element {

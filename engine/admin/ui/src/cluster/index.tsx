@@ -41,7 +41,7 @@ function Status({ s, reload }: { s: ClusterServiceStatusResponse; reload: () => 
         {members.length === 0 ? <p class="body muted">The cluster has not formed yet.</p> : <Table
           label="Members of the cluster" rows={members} id={(m) => m.id ?? ""}
           columns={[
-            { head: "Node", class: "bare", cell: (m) => <span class="row"><b>{m.id}</b>{m.leader ? <span class="tag">leader</span> : null}{m.id === s.node ? <span class="tag">answered</span> : null}</span> },
+            { head: "Node", class: "bare", cell: (m) => <span class="row"><b>{m.id}</b>{m.leader ? <span class="tag">leader</span> : null}{m.id === s.node ? <span class="tag">answered</span> : null}{isSilent(m) ? <span class="tag danger" title={m.trouble}>does not respond</span> : m.trouble ? <span class="warn-text">{m.trouble}</span> : null}</span> },
             { head: "Role", class: "", cell: (m) => (m.suffrage === "SUFFRAGE_NONVOTER" ? "catching up" : "voter") },
             { head: "Address", class: "whole", cell: (m) => <span class="mono">{m.address}</span> },
             { head: "Last heard", class: "num", cell: (m) => <LastContact m={m} s={s} /> },
@@ -106,6 +106,11 @@ function Replicas({ s, reload }: { s: ClusterServiceStatusResponse; reload: () =
       />
     </section>
   );
+}
+
+/** Whether a member was asked for its status, and has not given it. */
+function isSilent(m: Member): boolean {
+  return !m.state && Boolean(m.trouble);
 }
 
 function EngineRole({ m, here }: { m: Member; here: boolean }): JSX.Element | null {
@@ -181,7 +186,7 @@ function memberActions(m: Member, s: ClusterServiceStatusResponse, reload: () =>
   const id = m.id ?? "";
   const after = (ok: boolean): void => { if (ok) reload(); };
   const list: Action[] = [];
-  if (!m.leader && (s.discover || m.suffrage !== "SUFFRAGE_NONVOTER")) {
+  if (!m.leader && !isSilent(m) && (s.discover || m.suffrage !== "SUFFRAGE_NONVOTER")) {
     list.push({
       label: "Make leader",
       run: () => void confirm({ title: `Make ${id} the leader?`, text: "No new jobs start for a moment while the leadership is handed over. Running jobs continue.", action: "Hand over" })

@@ -26,13 +26,13 @@ export function Failure({ error, retry }: { error: RpcError; retry?: () => void 
   );
 }
 
-/** Shows what was read, or why there is nothing yet; wrong says that what was asked for cannot be understood. */
+/** Shows what was read, unless it has since been deleted, or why there is nothing yet; wrong says that what was asked for cannot be understood. */
 export function Loading<T>({ of, wrong, children }: { of: Loaded<T>; wrong?: string | undefined; children: (data: T) => ComponentChildren }): JSX.Element {
   if (wrong) return <Notice kind="warn">{wrong}</Notice>;
   return (
     <>
       {of.error ? <Failure error={of.error} retry={of.reload} /> : null}
-      {of.data !== undefined && !(of.stale && of.error)
+      {of.data !== undefined && !(of.stale && of.error) && of.error?.code !== "not_found"
         ? <div class={of.stale ? "stack faded" : "stack"} aria-busy={of.loading}>{children(of.data)}</div>
         : of.error ? null : <p class="loading" role="status">Loading…</p>}
     </>

@@ -127,6 +127,7 @@ export function Table<T>({ label, columns, rows, id, link, choice, now, holds }:
           })}
         </tbody>
       </table>
+      {all.some((r) => r.gone) ? <p class="pager muted">Grey rows have changed, and are no longer in this list. They show their last known state.</p> : null}
     </div>
   );
 }

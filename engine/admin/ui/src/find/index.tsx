@@ -6,7 +6,7 @@ import { me } from "../access.ts";
 import { Loading, Notice } from "../components/notice.tsx";
 import { Searching } from "../components/pager.tsx";
 import { Table } from "../components/table.tsx";
-import { globalSearchOf, token } from "../filter.ts";
+import { globalSearchOf, ID_HINT, token } from "../filter.ts";
 import { isRecord } from "../format.ts";
 import { useSubject } from "../frame.tsx";
 import type { Job, JobFilter, ListRequest, Workflow } from "../gen/api.ts";
@@ -27,7 +27,7 @@ export function Page(): JSX.Element {
   const [line, asked] = [param("q"), globalSearchOf(param("q"))];
   useEffect(() => { if (line && !globalSearchOf(line)) go("/jobs", { q: line }, { replace: true }); }, [line]);
   useSubject(asked?.text ?? "Search");
-  if (!asked) return <><h1>Search</h1><Notice>Type an address, a tag, a unique key or a name into the box at the top.</Notice></>;
+  if (!asked) return <><h1>Search</h1><Notice>Type a value from a job's arguments, a tag, a unique key or a name into the box at the top.</Notice></>;
   return <Results key={line} text={asked.text} as={asked.as} />;
 }
 
@@ -38,6 +38,7 @@ function Results({ text, as }: { text: string; as: string | undefined }): JSX.El
   const workflows = { unique: useWorkflows(wanted("unique") && { unique: text }), tag: useWorkflows(wanted("tag") && { tag: text }), name: useWorkflows(wanted("name") && { name: text }) };
   const byNamePart = useWorkflows(wanted("name") && { search: text });
   const [keyed, tagged] = [useJobs(wanted("unique") && { unique: text }), useJobs(wanted("tag") && { tag: text })];
+  const withName = useJobs(wanted("name") && { name: text });
   const ofKind = useJobs(wanted("kind") && { kind: text });
   const flowsOfKind = useJobs(wanted("kind") && text.length < MAX_NAME_BYTES - 5 && { kind: `flow:${text}` });
   const byArgs = useJobs(!as && !hidden && { args: text });
@@ -54,10 +55,10 @@ function Results({ text, as }: { text: string; as: string | undefined }): JSX.El
   const onlyKind = ofKind.rows.length > 0 && !byId.loading && named.length + exact.length + flowsOfKind.rows.length === 0 && byNamePart.read.data !== undefined && indexed.every((l) => !l.read.loading || l === ofKind);
   useEffect(() => { if (onlyKind) go("/jobs", { q: token("kind", text) }, { replace: true }); }, [onlyKind, text]);
 
-  const all = [...indexed, byNamePart, byArgs, byError] as List<unknown>[];
+  const all = [...indexed, byNamePart, withName, byArgs, byError] as List<unknown>[];
   const failed = all.find((l) => l.read.error);
   const busy = byId.loading || all.some((l) => l.read.loading);
-  const jobsLink = (name: "tag" | "unique" | "kind" | "args" | "error", list: List<Job>, words: string): JSX.Element | null => (
+  const jobsLink = (name: "tag" | "unique" | "kind" | "name" | "args" | "error", list: List<Job>, words: string): JSX.Element | null => (
     list.rows.length > 0 || list.next ? <a href={href("/jobs", { q: token(name, text) })}>{words}</a> : null
   );
   const workflowsLink = (name: string, list: List<Workflow>, words: string): JSX.Element | null => (
@@ -86,16 +87,21 @@ function Results({ text, as }: { text: string; as: string | undefined }): JSX.El
         </Part>
       ) : null}
       {ofKind.rows.length > 0 ? <p>{jobsLink("kind", ofKind, `Jobs of the kind ${text}`)}</p> : null}
+      {withName.rows.length > 0 || withName.next ? (
+        <Part title="Jobs with this name" lists={[withName]} more={withName.rows.length - ROWS_PER_SECTION} links={[jobsLink("name", withName, "All with this name")]}>
+          <Jobs label="Jobs with this name" jobs={distinct([withName])} />
+        </Part>
+      ) : null}
       {others.length > 0 || byArgs.next || byError.next ? (
         <Part title={`${exact.length > 0 ? "Other jobs" : "Jobs"} with this text in their arguments or errors`} lists={[byArgs, byError]} more={others.length - ROWS_PER_SECTION} links={[jobsLink("args", byArgs, "All with this text"), jobsLink("error", byError, "All with this error")]}>
           <Jobs label="Jobs with this text" jobs={others} />
         </Part>
       ) : null}
-      {named.length + exact.length + others.length + leftOutOf.length + flowsOfKind.rows.length > 0 || failed || all.some((l) => l.next) ? null : busy ? <p class="loading" role="status">Searching…</p> : (
+      {named.length + exact.length + others.length + leftOutOf.length + flowsOfKind.rows.length + withName.rows.length > 0 || failed || all.some((l) => l.next) ? null : busy ? <p class="loading" role="status">Searching…</p> : (
         <div class="panel empty">
           <h2>Nothing matches</h2>
           <p class="muted">
-            No run has this text in its name or unique key. Tags and kinds must match exactly.{as || hidden ? "" : " No job has this text in its arguments or its error."}
+            No run has this text in its name or unique key. Tags, kinds and job names must match exactly.{as || hidden ? "" : ` No job has this text in its arguments or its error. ${ID_HINT}`}
             {!as && /^[a-z]+:/i.test(text) ? ` ${text.split(":")[0]}: is not a filter.` : ""}
           </p>
         </div>

@@ -14,7 +14,7 @@ import { Table } from "../components/table.tsx";
 import { Tabs, type Tab } from "../components/tabs.tsx";
 import { At } from "../components/time.tsx";
 import { Export } from "../export.tsx";
-import { filterOf, NO_CALL, parseTokens, repeatedName, statesOf, withToken, writeTokens, type Token } from "../filter.ts";
+import { filterOf, ID_HINT, NO_CALL, parseTokens, repeatedName, statesOf, withToken, writeTokens, type Token } from "../filter.ts";
 import { isLockKind, isRecord, kindLabel, number, shortCount } from "../format.ts";
 import type { Count, Job, JobFilter, JobGroup, JobServiceGroupsResponse } from "../gen/api.ts";
 import { jobColumns, jobHref } from "../jobrow.tsx";
@@ -152,7 +152,7 @@ function NoHits({ filter, tokens, state }: { filter: JobFilter; tokens: Token[];
         {state ? <li class="tag"><StateBadge state={state as StateName} /></li> : null}
         {tokens.map((t) => <li key={t.name} class="tag">{t.name}: {t.value}</li>)}
       </ul>
-      <p class="muted">A job must match all of these. The text of error: and args: may be anywhere; everything else must match exactly.</p>
+      <p class="muted">A job must match all of these. The text of error: and args: may be anywhere; everything else must match exactly.{filter.args ? ` ${ID_HINT}` : ""}</p>
       <div class="row">
         {flows.data?.jobs?.length && !flows.stale ? <a class="button" href={withQuery({ q, page: null })}>Search for kind:{kind}</a> : null}
         {tokens.length > 0 && state ? <a class="button" href={withQuery({ state: null, page: null, ticks: null })}>In all states</a> : null}

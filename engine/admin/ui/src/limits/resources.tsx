@@ -29,7 +29,7 @@ export function Resources({ limits, closed, prefix, ask }: { limits: Limit[]; cl
       <Loading of={read}>
         {(used) => {
           const rows = withClosed(used, closed, prefix).slice(0, rowLimit);
-          if (rows.length === 0) return <p class="muted">{prefix ? <>No job uses a resource that begins with {prefix}. <a href={withQuery({ prefix: null })}>Show all</a></> : "No jobs are waiting or running."}</p>;
+          if (rows.length === 0) return <p class="muted">{prefix ? <>No job uses a resource that begins with {prefix}. <a href={withQuery({ prefix: null })}>Show all</a></> : "No resources are in use. Jobs that have no worker are not counted here."}</p>;
           return (
             <>
               <div class="panel">

@@ -41,7 +41,7 @@ export function Page(): JSX.Element {
           <h1 id="login-title">Heddle</h1>
         </div>
         {isLoggedIn ? <p>You are logged in as {me.value?.name || "anonymous"}.{ssoUrl ? "" : " To switch, enter another token."}</p> : null}
-        {isLoggedIn || ssoUrl ? null : <p class="muted">This engine requires a token. Ask your Heddle administrator for one; <code>engine token</code> creates it.</p>}
+        {isLoggedIn || ssoUrl ? null : <p class="muted">This engine requires a token. Ask your Heddle administrator for one; <code>heddle token create</code> creates it.</p>}
         {ssoUrl ? <button type="button" class="primary" ref={ssoButton} onClick={() => signOn(ssoUrl)}>Log in with single sign-on</button> : null}
         {ssoOnly ? null : (
           <label class="field">{ssoUrl ? "Or with a token" : "Token"}

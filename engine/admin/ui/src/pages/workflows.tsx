@@ -46,7 +46,7 @@ export function WorkflowsPage(): JSX.Element {
       </div>
       <Loading of={list.read} wrong={wrong}>
         {() => (list.rows.length === 0 && !list.next
-          ? filtered || param("page") ? <Nothing terms={`${text} ${writeTokens([{ name: "state", value: state }, ...chips].filter((t) => t.value))}`.trim()} /> : <FirstJob />
+          ? filtered || param("page") ? <Nothing text={text} terms={`${text} ${writeTokens([{ name: "state", value: state }, ...chips].filter((t) => t.value))}`.trim()} /> : <FirstJob />
           : (
             <div class="panel">
               <Table label="Runs" columns={workflowColumns} rows={list.rows} id={(w) => w.id ?? ""} link={workflowHref} />
@@ -65,12 +65,15 @@ function search(line: string): void {
   else setQuery({ ...terms, page: null });
 }
 
-function Nothing({ terms }: { terms: string }): JSX.Element {
+function Nothing({ text, terms }: { text: string; terms: string }): JSX.Element {
   return (
     <div class="panel empty">
       <h2>No run matches</h2>
       <p>{terms || "This page is past the end."}</p>
-      <div class="row"><a class="button" href={href("/workflows")}>Show all</a></div>
+      <div class="row">
+        {text ? <a class="button" href={href("/find", { q: `"${text}"` })}>Search IDs and jobs too</a> : null}
+        <a class="button" href={href("/workflows")}>Show all</a>
+      </div>
     </div>
   );
 }

@@ -37,7 +37,8 @@ function WorkflowPage({ id }: { id: string }): JSX.Element {
   };
   const offered = views.filter(([value]) => !(value in isOffered) || isOffered[value]);
   const view = offered.find(([value]) => value === param("view"))?.[0] ?? "";
-  if (!model.workflow && model.read.error) {
+  // After Back, the live data may still have a workflow that has been deleted.
+  if (model.read.error && (!model.workflow || (!model.scene && model.read.error.code === "not_found"))) {
     return <div class="wf-page"><Failure error={model.read.error} retry={model.read.reload} /></div>;
   }
   const gone = model.workflow && missingWorkflowId.value === id

@@ -11,7 +11,7 @@ import { StateIcon } from "../components/state.tsx";
 import { Table, type Column } from "../components/table.tsx";
 import { Took } from "../components/time.tsx";
 import { Export } from "../export.tsx";
-import { statesOf, type Token } from "../filter.ts";
+import { ID_HINT, statesOf, token, type Token } from "../filter.ts";
 import { kindLabel, nodeLabel, nodeLabels, unescaped } from "../format.ts";
 import type { Job, JobFilter, JobOrder } from "../gen/api.ts";
 import { ErrorOrWorker, harmlessClass, hasRunTime, InBatch, JobName, JobState, JobSummary, JobTime, shownArgs, triesText } from "../jobrow.tsx";
@@ -19,7 +19,7 @@ import { useLoad } from "../load.ts";
 import { startBulk } from "../operations.ts";
 import { isTolerated } from "../outages.ts";
 import { useList, type PageOf } from "../page.ts";
-import { param, setQuery, withQuery } from "../router.ts";
+import { href, param, setQuery, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
 import { choiceWord, stateOf, states, tally } from "../state.ts";
 import { useTicks } from "../ticks.ts";
@@ -100,7 +100,7 @@ export function JobsView({ id, model }: { id: string; model: Model }): JSX.Eleme
   return (
     <div class="wf-view wf-list">
       <div class="row">
-        {me.value?.payloadsHidden ? null : <NameFilter name="Find jobs" label="Find in the arguments: an address, or customer: 33" value={args} set={(text) => setQuery({ args: text, ...firstPage })} />}
+        {me.value?.payloadsHidden ? null : <NameFilter name="Find jobs" label="Find in the arguments, such as customer: 33" value={args} set={(text) => setQuery({ args: text, ...firstPage })} />}
         <Chips tokens={chips} remove={(chip) => setQuery({ [chip.name]: null, ...firstPage })} />
         <span class="grow" />
         {batches.length > 0 ? (
@@ -131,7 +131,12 @@ export function JobsView({ id, model }: { id: string; model: Model }): JSX.Eleme
       <Loading of={list.read} wrong={wrong}>
         {() => (
           <div class="panel">
-            {jobs.length === 0 ? <p class="empty muted">{list.next ? "No job matches so far." : "No job matches."}</p> : (
+            {jobs.length === 0 ? (
+              <p class="empty muted">
+                {list.next ? "No job matches so far." : "No job matches."}
+                {args && !list.next ? <> Only the arguments were searched. {ID_HINT} <a href={href("/jobs", { q: `${token("workflow", id)} ${token("error", args)}` })}>Search the errors of this run</a></> : null}
+              </p>
+            ) : (
               <Table<Job>
                 label="Jobs" columns={columnsOf(args ? new Map() : distinctArgs(jobs), waits)} rows={list.rows} id={(j) => j.id ?? ""}
                 link={(j) => withQuery({ fold: null, sel: j.node })} now={(j) => j.node === chosen()?.node} choice={isOperator.value ? tickedOf<Job>(ticks, tickable) : undefined}
@@ -171,6 +176,7 @@ export function FirstJobs({ id, model, part }: { id: string; model: Model; part:
   return (
     <>
       {read.error ? <Failure error={read.error} retry={read.reload} /> : read.data ? null : <p class="loading" role="status">Loading…</p>}
+      {filter.states.length > 0 ? <p class="muted">Only jobs that are {[...chosenStates()].map(choiceWord).join(" or ")}. <a href={withQuery({ state: null, ...firstPage })}>Show all states</a></p> : null}
       {read.data && jobs.length === 0 ? <p class="muted">No job matches.</p> : null}
       <ul class="wf-nodes">
         {jobs.map((j, i) => (
