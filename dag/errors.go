@@ -3,6 +3,8 @@ package dag
 import (
 	"errors"
 	"fmt"
+	"regexp"
+	"strconv"
 )
 
 var (
@@ -48,6 +50,36 @@ func label(n *Node) string {
 	}
 	return fmt.Sprintf("job %d", n.ID)
 }
+
+// labelOrQuote matches a label, or a quoted text, in which nothing is a label.
+var labelOrQuote = regexp.MustCompile(`"(?:[^"\\]|\\.)*"|\b(job|batch|flow|node) (\d+)\b`)
+
+// WithPaths returns a refusal whose text names nodes by their paths, as in `job "report"`, since the rules know only
+// numbers. pathOf returns "" for a node without a path, which keeps its number. The result wraps the refusal.
+func WithPaths(refusal error, pathOf func(ID) string) error {
+	text := labelOrQuote.ReplaceAllStringFunc(refusal.Error(), func(match string) string {
+		parts := labelOrQuote.FindStringSubmatch(match)
+		number, err := strconv.ParseInt(parts[2], 10, 32)
+		if err != nil {
+			return match
+		}
+		if path := pathOf(ID(number)); path != "" {
+			return fmt.Sprintf("%s %q", parts[1], path)
+		}
+		return match
+	})
+	return &rewordedError{text, refusal}
+}
+
+type rewordedError struct {
+	text     string
+	original error
+}
+
+func (e *rewordedError) Error() string { return e.text }
+
+// Unwrap returns the error with the numbers.
+func (e *rewordedError) Unwrap() error { return e.original }
 
 // String returns the outcome in words; sets are joined by "|".
 func (o Outcome) String() string {

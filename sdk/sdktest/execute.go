@@ -232,6 +232,9 @@ func (r *Run) recordAdded(wire *heddlev1.Graph, graph *dag.Graph, keys []idempot
 	r.stampKeys(first, keys)
 	for _, j := range r.jobs[first:] {
 		j.addedBy = adder
+		if r.tenant != "" {
+			j.inherit(&heddlev1.JobSpec{Tenant: r.tenant})
+		}
 	}
 }
 

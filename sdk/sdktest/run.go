@@ -41,6 +41,7 @@ type state struct {
 	lone    bool
 	name    string
 	tags    []string
+	tenant  string // of a workflow
 	headers map[string]string
 	sim     *dagtest.Sim
 	jobs    []*job // by number; batches have a name and a priority only
@@ -119,6 +120,8 @@ func (e *Engine) begin(s *heddlev1.Submission) (*Run, error) {
 	r.lone = flow.Spec(s) != nil
 	if r.lone {
 		wire = &heddlev1.Graph{Nodes: nodesOf(s)}
+	} else {
+		r.tenant = s.GetTenant()
 	}
 	graph, err := r.graph(wire, dag.Root)
 	if err != nil {
@@ -132,6 +135,12 @@ func (e *Engine) begin(s *heddlev1.Submission) (*Run, error) {
 		return nil, err
 	}
 	r.sim.IsDelayed, r.sim.HadAttempt = r.isDelayed, r.hadAttempt
+	r.sim.PathOf = func(id dag.ID) string {
+		if int(id) >= len(r.sim.Nodes()) { // it was about to be added
+			return ""
+		}
+		return r.path(id)
+	}
 	r.record(wire, graph, 1)
 	for _, n := range r.sim.Nodes() {
 		r.jobs[n.ID].node = n
