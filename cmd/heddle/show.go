@@ -122,7 +122,7 @@ func (p *program) showRun(cmd *cobra.Command, e *dial.Engine, id string, res *he
 	}); err != nil {
 		return err
 	}
-	if err := cmp.Or(p.printBatches(w.GetBatches()), p.printHolds(forecast), p.printCauses(causes)); err != nil {
+	if err := cmp.Or(p.printBatches(cmd.Context(), e, node{id, wholeRun}, w.GetBatches()), p.printHolds(forecast), p.printCauses(causes)); err != nil {
 		return err
 	}
 	flows, err := troubledFlows(cmd.Context(), e, w)
@@ -301,7 +301,7 @@ func (p *program) showBatch(cmd *cobra.Command, e *dial.Engine, n node) error {
 	}); err != nil {
 		return err
 	}
-	if err := cmp.Or(p.printBatches(res.Msg.GetNested()), p.printHolds(forecast)); err != nil {
+	if err := cmp.Or(p.printBatches(cmd.Context(), e, n, res.Msg.GetNested()), p.printHolds(forecast)); err != nil {
 		return err
 	}
 	if b.GetMembers().GetFailed() > 0 {
@@ -312,19 +312,37 @@ func (p *program) showBatch(cmd *cobra.Command, e *dial.Engine, n node) error {
 	return p.printJobs(res.Msg.GetBlockers())
 }
 
-// printBatches prints the first batches below other results. If it cannot print all, the failed ones come first.
-func (p *program) printBatches(all []*heddlev1.Batch) error {
+// statesShownFirst are the states of the batches that a shortened table prefers, in that order.
+var statesShownFirst = []heddlev1.State{heddlev1.State_STATE_FAILED, heddlev1.State_STATE_RUNNING, heddlev1.State_STATE_BLOCKED}
+
+// readLaterBatches returns some failed or unfinished batches of a run or batch that come after those which the engine
+// has shown. It returns nil if the token may not list them.
+func readLaterBatches(ctx context.Context, e *dial.Engine, in node, shown []*heddlev1.Batch) (later []*heddlev1.Batch) {
+	if len(shown) < batchlist.MaxShown {
+		return nil
+	}
+	page, _ := batchLister(ctx, e)(&heddlev1.BatchServiceListRequest{WorkflowId: in.workflow, States: statesShownFirst, PageSize: 500})
+	for _, found := range slices.Backward(page.GetBatches()) {
+		if b := found.GetBatch(); b.GetNode() > shown[len(shown)-1].GetNode() && (in.number <= 0 || b.GetParent() == in.number) {
+			later = append(later, b)
+		}
+	}
+	return later
+}
+
+// printBatches prints the batches of a run or batch below other results. If it cannot print all, the failed and
+// unfinished ones come first.
+func (p *program) printBatches(ctx context.Context, e *dial.Engine, in node, all []*heddlev1.Batch) error {
 	const maxRows = 20
 	if len(all) > maxRows {
-		var failed, others []*heddlev1.Batch
-		for _, b := range all {
-			if b.GetState() == heddlev1.State_STATE_FAILED {
-				failed = append(failed, b)
-			} else {
-				others = append(others, b)
+		all = slices.Concat(all, readLaterBatches(ctx, e, in, all))
+		rank := func(b *heddlev1.Batch) int {
+			if i := slices.Index(statesShownFirst, b.GetState()); i >= 0 {
+				return i
 			}
+			return len(statesShownFirst)
 		}
-		all = slices.Concat(failed, others)
+		slices.SortStableFunc(all, func(a, b *heddlev1.Batch) int { return cmp.Compare(rank(a), rank(b)) })
 	}
 	g := output.Grid{Columns: []output.Column{{Title: "batch", Cut: true}, {Title: "state"}, {Title: "members", Cut: true}}}
 	for _, b := range all[:min(len(all), maxRows)] {

@@ -107,7 +107,7 @@ func (s *Store) Append(ctx context.Context, req AppendRequest) (first dag.ID, n 
 	}
 	g.events = []dag.Event{event}
 	if err := graphs.decideAppend(ctx, tx, g); err != nil {
-		return fail(err)
+		return fail(withPaths(ctx, tx.queries(), g.id, err))
 	}
 
 	first = event.New[0].ID

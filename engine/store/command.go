@@ -147,7 +147,7 @@ func (cs Commands) runCommand(ctx context.Context, reign model.Reign, c *command
 	}
 	switch {
 	case err != nil:
-		return fail(err)
+		return fail(withPaths(ctx, tx.queries(), c.id, err))
 	case tx.plan != nil:
 		return model.Effects{}, model.Repaired{}, nil
 	}

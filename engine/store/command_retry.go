@@ -49,7 +49,7 @@ func (cs Commands) Retry(ctx context.Context, reign model.Reign, id uid.Workflow
 	}
 	r.describeSelection(findings)
 	if len(request.Nodes) > 1 {
-		findings.Results = r.results(r.writer.revivedJobs)
+		findings.Results = r.results(cs.store.queries, r.writer.revivedJobs)
 	}
 	return repaired, effects, err
 }

@@ -117,7 +117,7 @@ func (f *flush) decideWithThens(ctx context.Context, tx *pipelinedTx, graphs *gr
 			last := thens[len(thens)-1]
 			planned[id] = thens[:len(thens)-1]
 			if len(thens) == 1 {
-				f.flushed[last.index].Err = reason
+				f.flushed[last.index].Err = withPaths(ctx, tx.queries(), id, reason)
 			} else {
 				unsettled = append(unsettled, last.index)
 			}

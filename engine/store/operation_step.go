@@ -163,7 +163,7 @@ func (cs Commands) operate(ctx context.Context, reign model.Reign, op *model.Ope
 	}
 	if tx.plan != nil {
 		tx.plan.Changed = nil
-		tx.describeStep(&result)
+		tx.describeStep(ctx, &result)
 		return model.Effects{}, nil
 	}
 	cs.store.queueStepRecord(tx, op, step, &result)

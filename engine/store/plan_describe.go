@@ -353,16 +353,20 @@ func (d *planDescriber) readForgottenSteps(ctx context.Context) error {
 }
 
 // describeStep adds to the plan what becomes of the jobs of an operation's step.
-func (tx *pipelinedTx) describeStep(result *stepResult) {
+func (tx *pipelinedTx) describeStep(ctx context.Context, result *stepResult) {
 	tx.plan.Changed = append(tx.plan.Changed, result.changedJobs()...)
 	tx.plan.Retry.OmittedStarted += result.omittedStarted
 	for _, c := range result.conflicts {
 		tx.plan.RefuseRun(c.run)
 		tx.plan.MissingDespite.Merge(c.why.Missing)
 	}
+	reasonOfGroup := map[string]string{} // the plan shows only the first reason of each group
 	for _, passed := range result.reasons {
-		why := model.Reason(passed.why)
-		tx.plan.PassOver(passed.job, tables.ErrorGroup(why), why)
+		group := tables.ErrorGroup(model.Reason(passed.why))
+		if reasonOfGroup[group] == "" {
+			reasonOfGroup[group] = model.Reason(withPaths(ctx, tx.queries(), passed.job.Workflow, passed.why))
+		}
+		tx.plan.PassOver(passed.job, group, reasonOfGroup[group])
 	}
 }
 

@@ -73,7 +73,7 @@ func (r *runRetry) describeSelection(findings *model.RetryFindings) {
 
 // results returns what has become of each requested node. The first accepted one also counts the jobs that run again
 // outside all of them, or in later steps.
-func (r *runRetry) results(allJobs int) (results []*heddlev1.RetryResult) {
+func (r *runRetry) results(q *db.Queries, allJobs int) (results []*heddlev1.RetryResult) {
 	accepted := r.acceptedNodes()
 	isAccepted, jobsIn := map[dag.ID]bool{}, map[dag.ID]int32{}
 	for _, id := range accepted {
@@ -95,9 +95,14 @@ func (r *runRetry) results(allJobs int) (results []*heddlev1.RetryResult) {
 	if len(accepted) > 0 {
 		jobsIn[accepted[0]] += int32(max(allJobs, 0))
 	}
+	refusals := 0
 	for _, id := range r.request.Nodes {
 		result := &heddlev1.RetryResult{Node: int32(id), Jobs: jobsIn[id]}
 		if why := r.whyRefused(id); !isAccepted[id] {
+			refusals++
+			if refusals <= maxRefusalsWithPaths {
+				why = withPaths(r.ctx, q, r.graph.id, why)
+			}
 			result.Refused, result.Omitted = model.Reason(why), isOmission(why)
 		}
 		results = append(results, result)

@@ -113,6 +113,27 @@ func TestShowListsFailedBatchesFirstIfItCannotListAll(t *testing.T) {
 	wantSaid(t, at, "show "+id, exitDone, "\nz.csv  failed", "6 more batches")
 }
 
+func TestShowListsRunningBatchesBeforeThoseThatHaveSucceeded(t *testing.T) {
+	t.Parallel()
+	at, c := startEngine(t, func(*engine.Config) {})
+	id := c.Put(Graph(append(spareBatches("users"), in("users", Batch("last")), in("users/last", Job("send", "idle")))...))[0]
+	for _, target := range []string{id, id + "/users"} {
+		wantSaid(t, at, "show "+target, exitDone, "\nusers/last  running")
+	}
+}
+
+func TestARefusalNamesNodesByTheirPaths(t *testing.T) {
+	t.Parallel()
+	at, c := startEngine(t, func(*engine.Config) {})
+	id := c.Put(Graph(Batch("users"), in("users", Job("ann", "idle")), in("users", Job("bob", "idle")), Job("report", "idle")))[0]
+	wantSaid(t, at, "retry "+id+"/report", exitRefused, `job "report" has not finished`)
+	wantSaid(t, at, "rerun "+id+"/report --dry-run", exitDone, `job "report" has not`)
+	wantSaid(t, at, "cancel "+id+"/users", exitDone)
+	const reason = `is in batch "users", which was cancelled`
+	wantSaid(t, at, "retry "+id+"/users/ann "+id+"/users/bob", exitRefused, `job "users/bob" `+reason)
+	wantSaid(t, at, "dismiss "+id+" kind:idle --state cancelled --dry-run", exitDone, reason)
+}
+
 // responseOf returns a function that gives the message of a response, or fails the test.
 func responseOf[T any](res *connect.Response[T], err error) func(*testing.T) *T {
 	return func(t *testing.T) *T {

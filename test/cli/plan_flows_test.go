@@ -79,7 +79,7 @@ func TestRepairsOfFlows(t *testing.T) {
 			{"retry RUN --fresh", 0, `executed again: "pay"\.`},
 		}, "pay:2 refund:2"},
 		"the advice for a call in a call works": {"around handled", []line{
-			{"retry RUN/pay/label", 1, `flow 2 is a call of flow 1, .* retry the call with the downstream option`},
+			{"retry RUN/pay/label", 1, `flow "pay" is a call of flow 1, .* retry the call with the downstream option`},
 			{"retry RUN/2 --downstream", 0, `retried`},
 		}, "pay:2"},
 		"a failed undo": {"half undone", []line{
