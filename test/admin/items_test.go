@@ -156,7 +156,9 @@ func TestMoveWaitingJobs(t *testing.T) {
 	t.Parallel()
 	s := newRepairSite(t)
 	wf := heddle.NewWorkflow("backlog")
-	parked := func(name string) heddle.Job { return namedTask.Job(name, heddle.JobOptions{Name: name, Queue: "parked"}) }
+	parked := func(name string) heddle.Job {
+		return namedTask.Job(name, heddle.JobOptions{Name: name, Queue: "parked"})
+	}
 	offers := wf.Batch("offers")
 	offers.Add(parked("ann"))
 	offers.Add(parked("bob"))

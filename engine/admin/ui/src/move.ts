@@ -33,7 +33,7 @@ async function planMove(selection: Selection, move: Move | undefined, signal: Ab
     const { jobs, more, notes } = await extentOf("ACTION_MOVE", selection, { move }, signal);
     return { jobs: String(jobs), more, notes, ...(jobs === 0 ? { refused: "no job would move" } : {}) };
   } catch (e) {
-    if (e instanceof RpcError && REFUSALS.has(e.code)) return { refused: e.message.replace(/^move\./, "") };
+    if (e instanceof RpcError && REFUSALS.has(e.code)) return { refused: explain(e) };
     throw e;
   }
 }
