@@ -25,24 +25,10 @@ SELECT r.workflow_id::uuid
 
 -- name: ResetParents :many
 -- The reset nodes that have children. finished_at is infinity for an unfinished batch. Unfinished jobs are omitted.
--- It looks up the parents of the first max_rows edges, and scans the jobs from there to the last parent.
-WITH first_edges AS (
-    SELECT e.parent FROM edges e WHERE e.workflow_id = @id ORDER BY e.parent LIMIT @max_rows::int4
-), parents AS (
-    SELECT e.parent AS node FROM first_edges e
-    UNION
-    (SELECT a.node FROM finished_jobs a
-      WHERE (SELECT count(*) FROM first_edges) = @max_rows::int4 AND a.workflow_id = @id
-        AND a.node > (SELECT max(e.parent) FROM first_edges e)
-        AND a.node <= (SELECT e.parent FROM edges e WHERE e.workflow_id = @id ORDER BY e.parent DESC LIMIT 1)
-        AND a.life > 0 AND a.flags & FlagChildren() <> 0 LIMIT @max_rows::int4)
-)
 SELECT b.node, coalesce(b.finished_at, 'infinity')::timestamptz AS finished_at FROM batches b
  WHERE b.workflow_id = @id AND b.life > 0 AND b.flags & FlagChildren() <> 0
 UNION ALL
-SELECT p.node, f.finished_at FROM parents p
- CROSS JOIN LATERAL (SELECT i.finished_at FROM finished_jobs i
-                      WHERE i.workflow_id = @id AND i.node = p.node AND i.life > 0 AND i.flags & FlagChildren() <> 0 LIMIT 1) f
+SELECT f.node, f.finished_at FROM finished_jobs f WHERE f.workflow_id = @id AND f.life > 0 AND f.flags & FlagChildren() <> 0
  LIMIT @max_rows::int4;
 
 -- name: ReadersOf :many
@@ -127,29 +113,22 @@ SELECT coalesce(f.batch, 0)::int4 AS batch, c.body::bytea AS body
 
 -- name: LastChanges :many
 -- When a reset job last produced a result, for each node that is or contains such a job. Node 0 is the run.
--- In a batch of max_members or more, it examines only the jobs that had run before their reset, and the last members, since a
--- cancel hits those first. The time is then a lower bound.
+-- It examines only the last max_members reset jobs of each batch, so the time can be a lower bound.
 WITH RECURSIVE inside AS (
     SELECT r.node AS top, CASE WHEN r.node = 0 THEN 0 ELSE b.node END AS batch, coalesce(b.lo, r.node) AS lo,
-           CASE WHEN r.node = 0 THEN 2147483647 ELSE coalesce(b.hi, r.node) END AS hi, coalesce(b.total, @max_members::int4) AS total
+           CASE WHEN r.node = 0 THEN 2147483647 ELSE coalesce(b.hi, r.node) END AS hi
       FROM (SELECT unnest(@nodes::int4[]) AS node) r
-      LEFT JOIN LATERAL (SELECT i.node, i.lo, i.hi, i.total FROM batches i WHERE i.workflow_id = @id AND i.node = r.node LIMIT 1) b ON true
+      LEFT JOIN LATERAL (SELECT i.node, i.lo, i.hi FROM batches i WHERE i.workflow_id = @id AND i.node = r.node LIMIT 1) b ON true
     UNION ALL
-    SELECT o.top, b.node, b.lo, b.hi, b.total FROM inside o CROSS JOIN LATERAL (
-        SELECT i.node, i.lo, i.hi, i.total FROM batches i WHERE i.workflow_id = @id AND i.node BETWEEN o.lo AND o.hi AND i.parent = o.batch AND i.life > 0 OFFSET 0) b
+    SELECT o.top, b.node, b.lo, b.hi FROM inside o CROSS JOIN LATERAL (
+        SELECT i.node, i.lo, i.hi FROM batches i WHERE i.workflow_id = @id AND i.node BETWEEN o.lo AND o.hi AND i.parent = o.batch AND i.life > 0 OFFSET 0) b
 )
 SELECT o.top::int4 AS node, max(m.finished_at)::timestamptz AS changed_at
   FROM inside o CROSS JOIN LATERAL (
-    (SELECT f.life, f.outcome, f.flags, f.finished_at FROM finished_jobs f
-      WHERE f.workflow_id = @id AND f.node BETWEEN o.lo AND o.hi AND (o.batch IS NULL OR coalesce(f.batch, 0) = o.batch)
-      ORDER BY f.node DESC LIMIT least(o.total, @max_members::int4))
-    UNION ALL
-    SELECT f.life, f.outcome, f.flags, f.finished_at
-      FROM (SELECT i.node FROM attempts i WHERE o.batch IS NOT NULL AND o.total >= @max_members::int4
-               AND i.workflow_id = @id AND i.node BETWEEN o.lo AND o.hi AND i.undone_at IS NOT NULL LIMIT @max_members::int4) a
-     CROSS JOIN LATERAL (SELECT i.life, i.outcome, i.flags, i.finished_at FROM finished_jobs i
-                          WHERE i.workflow_id = @id AND i.node = a.node AND i.batch + 0 = o.batch LIMIT 1) f) m
- WHERE m.life > 0 AND (m.outcome = OutcomeSucceeded() OR m.flags & FlagSelfSkipped() <> 0) AND coalesce(m.flags, 0) & FlagReplaced() = 0
+    SELECT f.outcome, f.flags, f.finished_at FROM finished_jobs f
+     WHERE f.workflow_id = @id AND f.node BETWEEN o.lo AND o.hi AND f.life > 0 AND (o.batch IS NULL OR coalesce(f.batch, 0) = o.batch)
+     ORDER BY f.node DESC LIMIT @max_members::int4) m
+ WHERE (m.outcome = OutcomeSucceeded() OR m.flags & FlagSelfSkipped() <> 0) AND coalesce(m.flags, 0) & FlagReplaced() = 0
  GROUP BY o.top;
 
 -- name: WaitsBeforeRepairs :many
@@ -166,7 +145,7 @@ SELECT w.node, ended.finished_at, w.target::uuid AS target,
 -- The repaired batches whose flows still remember an earlier result.
 SELECT b.node, b.parent AS flow, c.place, c.answer FROM batches b
  CROSS JOIN LATERAL (SELECT i.place, i.answer FROM calls i WHERE i.workflow_id = @id AND i.node = b.parent AND i.child = b.node LIMIT 1) c
- WHERE b.workflow_id = @id AND b.flags & FlagBatchDetached() <> 0 ORDER BY b.node LIMIT @max_rows::int4;
+ WHERE b.workflow_id = @id AND b.life > 0 AND b.flags & FlagBatchDetached() <> 0 ORDER BY b.node LIMIT @max_rows::int4;
 
 -- name: CallsAfter :many
 SELECT c.place, c.body FROM calls c WHERE c.workflow_id = @id AND c.node = @flow::int4 AND c.place > @place::int4 ORDER BY c.place LIMIT @max_rows::int4;

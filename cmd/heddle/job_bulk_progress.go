@@ -28,6 +28,9 @@ func (c *change) followLargeBatches(ctx context.Context, pl *changePlan) {
 	if s := pl.named[0]; s.workflow != nil && s.workflow.GetNodes() <= dag.CascadeLimit {
 		return
 	}
+	if plan := pl.enginePlanOf(pl.named[0]); (c.skip || c.only) && !plan.GetMore() && plan.GetJobs() <= dag.CascadeLimit {
+		return // counting a large run would take longer than the repair of one item
+	}
 	id := pl.named[0].node.workflow
 	line := c.p.progressLine()
 	defer line.Clear()

@@ -100,8 +100,9 @@ func (r *rerunChange) reviewPlan(ctx context.Context, pl *changePlan) error {
 	if pl.usesOperations {
 		return r.reviewSearch(ctx, pl)
 	}
-	if !r.only || slices.ContainsFunc(pl.named, isJobOfRoot) {
-		pl.selections = nil
+	review := r.reviewRuns
+	if r.only && !slices.ContainsFunc(pl.named, isJobOfRoot) { // the rest of the runs is not affected, and may be large
+		review = r.reviewFiles
 	}
 	r.groupByRun(pl)
 	if changesArgs {
@@ -109,7 +110,7 @@ func (r *rerunChange) reviewPlan(ctx context.Context, pl *changePlan) error {
 			return err
 		}
 	}
-	err := r.reviewRuns(ctx, pl)
+	err := review(ctx, pl)
 	pl.selections = nil // only the plans can count what a rerun repeats
 	return err
 }
@@ -171,13 +172,11 @@ func (r *rerunChange) groupByRun(pl *changePlan) {
 }
 
 // reviewRuns says which times of schedules the runs are for, and warns of waits whose old results would be read again.
-// It checks the rows in the plan's selections against their files or, if there are none, all rows of the runs.
+// It also reviews the files of the runs.
 func (r *rerunChange) reviewRuns(ctx context.Context, pl *changePlan) error {
-	if pl.selections == nil {
-		pl.selections = mapped(pl.named, func(s snapshot) *heddlev1.Selection {
-			return r.selectionFor(&heddlev1.JobFilter{WorkflowId: &s.node.workflow})
-		})
-	}
+	pl.selections = mapped(pl.named, func(s snapshot) *heddlev1.Selection { // a rerun may reach any row of its run
+		return r.selectionFor(&heddlev1.JobFilter{WorkflowId: &s.node.workflow})
+	})
 	if err := r.reviewFiles(ctx, pl); err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ func (w *idleWrites) add(g *graph, root, was *dag.Node) {
 		return
 	}
 	w.reopened = append(w.reopened, g.id)
-	if !g.isRerun() {
+	if !g.isRerun() || g.events[0].Only { // the rerun of an item adds to the duration, as a retry does
 		return
 	}
 	discarded := append(nodeRanges{}, g.replaced.ranges...) // with the members that only later steps reset

@@ -32,7 +32,7 @@ var statementsWithGenericPlans = strings.Fields(`
 	ArgsOf CallNodes CallsOfEndedFlows DropRepeatedFailures DropStepResults EdgesIn EdgesOfEnds EdgesOut FailedRunsWithMail
 	FindAddressees FindAttempts FindFinished ForgetCalls ForgetProgress KeepEnds LockDeliveries MembersOf NodesByNumber
 	HeadersOfWorkflows PutResults ReplaceAdditions ReplaceTags ReviveJobs SetErrorsWithCodes SetFinished SetOptions SetResults
-	ListEntries NodesAlongEdges NoteLeftOut SetOrderFlags StartDelays TakenNames UsedRunIDs`)
+	ListEntries NodesAlongEdges NoteLeftOut SetOrderFlags SetSkipReasons StartDelays TakenNames UsedRunIDs`)
 
 // statement is a query of the generated code that reads or writes a partitioned table.
 type statement struct {

@@ -87,7 +87,7 @@ func (q *Queries) CallsAfter(ctx context.Context, arg CallsAfterParams) ([]Calls
 const detachedCalls = `-- name: DetachedCalls :many
 SELECT b.node, b.parent AS flow, c.place, c.answer FROM batches b
  CROSS JOIN LATERAL (SELECT i.place, i.answer FROM calls i WHERE i.workflow_id = $1 AND i.node = b.parent AND i.child = b.node LIMIT 1) c
- WHERE b.workflow_id = $1 AND b.flags & 4194304 <> 0 ORDER BY b.node LIMIT $2::int4
+ WHERE b.workflow_id = $1 AND b.life > 0 AND b.flags & 4194304 <> 0 ORDER BY b.node LIMIT $2::int4
 `
 
 type DetachedCallsParams struct {
@@ -180,25 +180,19 @@ func (q *Queries) FirstCallsOfKeptMembers(ctx context.Context, arg FirstCallsOfK
 const lastChanges = `-- name: LastChanges :many
 WITH RECURSIVE inside AS (
     SELECT r.node AS top, CASE WHEN r.node = 0 THEN 0 ELSE b.node END AS batch, coalesce(b.lo, r.node) AS lo,
-           CASE WHEN r.node = 0 THEN 2147483647 ELSE coalesce(b.hi, r.node) END AS hi, coalesce(b.total, $2::int4) AS total
+           CASE WHEN r.node = 0 THEN 2147483647 ELSE coalesce(b.hi, r.node) END AS hi
       FROM (SELECT unnest($3::int4[]) AS node) r
-      LEFT JOIN LATERAL (SELECT i.node, i.lo, i.hi, i.total FROM batches i WHERE i.workflow_id = $1 AND i.node = r.node LIMIT 1) b ON true
+      LEFT JOIN LATERAL (SELECT i.node, i.lo, i.hi FROM batches i WHERE i.workflow_id = $1 AND i.node = r.node LIMIT 1) b ON true
     UNION ALL
-    SELECT o.top, b.node, b.lo, b.hi, b.total FROM inside o CROSS JOIN LATERAL (
-        SELECT i.node, i.lo, i.hi, i.total FROM batches i WHERE i.workflow_id = $1 AND i.node BETWEEN o.lo AND o.hi AND i.parent = o.batch AND i.life > 0 OFFSET 0) b
+    SELECT o.top, b.node, b.lo, b.hi FROM inside o CROSS JOIN LATERAL (
+        SELECT i.node, i.lo, i.hi FROM batches i WHERE i.workflow_id = $1 AND i.node BETWEEN o.lo AND o.hi AND i.parent = o.batch AND i.life > 0 OFFSET 0) b
 )
 SELECT o.top::int4 AS node, max(m.finished_at)::timestamptz AS changed_at
   FROM inside o CROSS JOIN LATERAL (
-    (SELECT f.life, f.outcome, f.flags, f.finished_at FROM finished_jobs f
-      WHERE f.workflow_id = $1 AND f.node BETWEEN o.lo AND o.hi AND (o.batch IS NULL OR coalesce(f.batch, 0) = o.batch)
-      ORDER BY f.node DESC LIMIT least(o.total, $2::int4))
-    UNION ALL
-    SELECT f.life, f.outcome, f.flags, f.finished_at
-      FROM (SELECT i.node FROM attempts i WHERE o.batch IS NOT NULL AND o.total >= $2::int4
-               AND i.workflow_id = $1 AND i.node BETWEEN o.lo AND o.hi AND i.undone_at IS NOT NULL LIMIT $2::int4) a
-     CROSS JOIN LATERAL (SELECT i.life, i.outcome, i.flags, i.finished_at FROM finished_jobs i
-                          WHERE i.workflow_id = $1 AND i.node = a.node AND i.batch + 0 = o.batch LIMIT 1) f) m
- WHERE m.life > 0 AND (m.outcome = 1 OR m.flags & 67108864 <> 0) AND coalesce(m.flags, 0) & 16 = 0
+    SELECT f.outcome, f.flags, f.finished_at FROM finished_jobs f
+     WHERE f.workflow_id = $1 AND f.node BETWEEN o.lo AND o.hi AND f.life > 0 AND (o.batch IS NULL OR coalesce(f.batch, 0) = o.batch)
+     ORDER BY f.node DESC LIMIT $2::int4) m
+ WHERE (m.outcome = 1 OR m.flags & 67108864 <> 0) AND coalesce(m.flags, 0) & 16 = 0
  GROUP BY o.top
 `
 
@@ -214,8 +208,7 @@ type LastChangesRow struct {
 }
 
 // When a reset job last produced a result, for each node that is or contains such a job. Node 0 is the run.
-// In a batch of max_members or more, it examines only the jobs that had run before their reset, and the last members, since a
-// cancel hits those first. The time is then a lower bound.
+// It examines only the last max_members reset jobs of each batch, so the time can be a lower bound.
 func (q *Queries) LastChanges(ctx context.Context, arg LastChangesParams) ([]LastChangesRow, error) {
 	rows, err := q.db.Query(ctx, lastChanges, arg.ID, arg.MaxMembers, arg.Nodes)
 	if err != nil {
@@ -406,23 +399,10 @@ func (q *Queries) RecentlyRepairedRuns(ctx context.Context, maxRows int32) ([]ui
 }
 
 const resetParents = `-- name: ResetParents :many
-WITH first_edges AS (
-    SELECT e.parent FROM edges e WHERE e.workflow_id = $2 ORDER BY e.parent LIMIT $1::int4
-), parents AS (
-    SELECT e.parent AS node FROM first_edges e
-    UNION
-    (SELECT a.node FROM finished_jobs a
-      WHERE (SELECT count(*) FROM first_edges) = $1::int4 AND a.workflow_id = $2
-        AND a.node > (SELECT max(e.parent) FROM first_edges e)
-        AND a.node <= (SELECT e.parent FROM edges e WHERE e.workflow_id = $2 ORDER BY e.parent DESC LIMIT 1)
-        AND a.life > 0 AND a.flags & 2 <> 0 LIMIT $1::int4)
-)
 SELECT b.node, coalesce(b.finished_at, 'infinity')::timestamptz AS finished_at FROM batches b
  WHERE b.workflow_id = $2 AND b.life > 0 AND b.flags & 2 <> 0
 UNION ALL
-SELECT p.node, f.finished_at FROM parents p
- CROSS JOIN LATERAL (SELECT i.finished_at FROM finished_jobs i
-                      WHERE i.workflow_id = $2 AND i.node = p.node AND i.life > 0 AND i.flags & 2 <> 0 LIMIT 1) f
+SELECT f.node, f.finished_at FROM finished_jobs f WHERE f.workflow_id = $2 AND f.life > 0 AND f.flags & 2 <> 0
  LIMIT $1::int4
 `
 
@@ -437,7 +417,6 @@ type ResetParentsRow struct {
 }
 
 // The reset nodes that have children. finished_at is infinity for an unfinished batch. Unfinished jobs are omitted.
-// It looks up the parents of the first max_rows edges, and scans the jobs from there to the last parent.
 func (q *Queries) ResetParents(ctx context.Context, arg ResetParentsParams) ([]ResetParentsRow, error) {
 	rows, err := q.db.Query(ctx, resetParents, arg.MaxRows, arg.ID)
 	if err != nil {
