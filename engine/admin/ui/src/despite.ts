@@ -5,8 +5,10 @@ import type { Plan } from "./gen/api.ts";
 export interface ShownPlan extends Plan {
   /** The number of runs that a bulk repair would leave unchanged. */
   refusedRuns?: number;
-  /** Nothing can be planned or confirmed until the user has entered more. */
+  /** Nothing can be planned or confirmed until the user has entered or accepted more. */
   isIncomplete?: boolean;
+  /** No connected worker would run the jobs after a move. */
+  lacksWorker?: boolean;
 }
 
 /**

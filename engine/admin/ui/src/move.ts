@@ -1,5 +1,5 @@
 // Moves waiting jobs to another priority or queue. It is a bulk operation, even for one job.
-import { confirm, type Answer, type Input } from "./components/dialog.tsx";
+import { confirm, type Answer, type Input, type Option, type Options } from "./components/dialog.tsx";
 import { toast } from "./components/toast.tsx";
 import type { ShownPlan } from "./despite.ts";
 import type { Move, Selection } from "./gen/api.ts";
@@ -13,13 +13,17 @@ const inputs: Input[] = [
   { name: "queue", label: "New queue", isPlanned: true, hint: "Unchanged if empty" },
 ];
 
+const options: Option[] = [
+  { name: "withoutWorker", label: ({ lacksWorker }: ShownPlan, isTicked) => (lacksWorker || isTicked ? "Move them even if no worker takes them from that queue" : "") },
+];
+
 /** The codes with which the engine refuses a destination, both when it counts and when it starts the operation. */
 const REFUSALS = new Set(["invalid_argument", "permission_denied", "failed_precondition"]);
 
 /** The destination that the user has entered, if any. */
-function destinationOf(entered: Answer["inputs"]): Move | undefined {
+function destinationOf(entered: Answer["inputs"], { withoutWorker }: Options): Move | undefined {
   const [queue, priority] = [entered.queue?.trim(), Number(entered.priority)];
-  return queue || priority ? { ...(queue ? { queue } : {}), ...(priority ? { priority } : {}) } : undefined;
+  return queue || priority ? { ...(queue ? { queue } : {}), ...(priority ? { priority } : {}), ...(withoutWorker ? { withoutWorker } : {}) } : undefined;
 }
 
 /** "queue bulk and priority 4" */
@@ -30,8 +34,8 @@ export function destinationText({ queue, priority }: Move = {}): string {
 async function planMove(selection: Selection, move: Move | undefined, signal: AbortSignal): Promise<ShownPlan> {
   if (!move) return { isIncomplete: true };
   try {
-    const { jobs, more, notes } = await extentOf("ACTION_MOVE", selection, { move }, signal);
-    return { jobs: String(jobs), more, notes, ...(jobs === 0 ? { refused: "no job would move" } : {}) };
+    const { jobs, more, notes, lacksWorker } = await extentOf("ACTION_MOVE", selection, { move }, signal);
+    return { jobs: String(jobs), more, notes, lacksWorker, isIncomplete: lacksWorker && !move.withoutWorker, ...(jobs === 0 ? { refused: "no job would move" } : {}) };
   } catch (e) {
     if (e instanceof RpcError && REFUSALS.has(e.code)) return { refused: explain(e) };
     throw e;
@@ -46,10 +50,11 @@ export async function startMove(selection: Selection, title = "Move the selected
     action: "Move",
     note: true,
     inputs,
-    plan: (_options, signal, _despite, entered) => planMove(selection, destinationOf(entered), signal),
+    options,
+    plan: (ticked, signal, _despite, entered) => planMove(selection, destinationOf(entered, ticked), signal),
     wording: ({ jobs, more }) => ({ title, action: Number(jobs) > 0 ? `Move ${amountOf(Number(jobs), "job", more)}` : "Move" }),
   });
-  const move = answer && destinationOf(answer.inputs);
+  const move = answer && destinationOf(answer.inputs, answer.options);
   if (!move) return false;
   try {
     const id = await startOperation({ action: "ACTION_MOVE", selection, move, note: answer.note });

@@ -139,6 +139,8 @@ export interface Extent {
   typed?: string;
   /** A sentence and a space if a deletion removes marks that are a problem; otherwise empty. */
   warning: string;
+  /** Whether no connected worker would run the moved jobs. */
+  lacksWorker: boolean;
   /** What else the engine has to say. */
   notes: string[];
   /** The short form of the notes of a retry. */
@@ -188,6 +190,7 @@ export async function extentOf(action: Bulk, selection: Selection, how: Counted 
     refusedRuns: Number(counted.refusedRuns ?? 0),
     despite: counted.despite ?? [],
     more: counted.more ?? false,
+    lacksWorker: Boolean(counted.noWorker),
     spared: Number(counted.spared ?? 0),
     warning: Number(counted.openMarks ?? 0) > 0 ? `This removes ${plural(Number(counted.openMarks), "flow")} whose work might still need to be undone. ` : "",
     text: countText(jobs, words[action].flows || findsFlows(selection.filter) ? "flow" : "job") + (deletes && workflows > 0 ? ` and ${countText(workflows, "workflow")}` : ""),
