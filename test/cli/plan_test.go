@@ -88,8 +88,8 @@ var (
 			`"workflowId": "RUN"`, `"workflowId": "RUN", "fresh": true`, `"workflowId": "RUN", "path": "label"`,
 			`"workflowId": "RUN", "path": "pay", "downstream": true`, `"workflowId": "RUN", "fromCall": "pay"`, `"workflowId": "RUN", "fromCall": "label"`,
 		},
-		"rerun":        {`"workflowId": "RUN"`, `"workflowId": "RUN", "path": "label"`},
-		"dismiss":      {`"workflowId": "RUN", "node": 1`, `"workflowId": "RUN", "path": "label"`},
+		"rerun":        {`"workflowId": "RUN"`, `"workflowId": "RUN", "path": "label"`, `"workflowId": "RUN", "node": 1, "only": true`},
+		"dismiss":      {`"workflowId": "RUN", "node": 1`, `"workflowId": "RUN", "node": 1, "skip": true`, `"workflowId": "RUN", "path": "label"`},
 		"dismiss_mark": {`"workflowId": "RUN"`},
 		"delete":       {`"workflowId": "RUN"`},
 		"give_up":      {`"workflowId": "RUN"`, `"workflowId": "RUN", "path": "label"`},
@@ -97,16 +97,17 @@ var (
 		"retry_with":   {`"id": "RUN/1", "argsJson": "{\"Key\": \"other\", \"Story\": \"lone\"}"`},
 	}
 	countedActions = map[string][]string{
-		"ACTION_RETRY": {``, `, "downstream": true`}, "ACTION_CANCEL": {``, `, "force": true`}, "ACTION_DISMISS": {``}, "ACTION_DELETE": {``},
+		"ACTION_RETRY": {``, `, "downstream": true`}, "ACTION_CANCEL": {``, `, "force": true`}, "ACTION_DISMISS": {``, `, "skip": true`}, "ACTION_DELETE": {``},
 		"ACTION_RUN_NOW": {``}, "ACTION_DISMISS_MARK": {``}, "ACTION_POST": {`, "signal": "packed"`},
+		"ACTION_RERUN":      {``, `, "only": true`, `, "unstarted": true`},
 		"ACTION_MOVE":       {`, "move": {"priority": 1}`},
 		"ACTION_RETRY_FROM": {`, "fromCall": "pay"`, `, "fromCall": "label"`},
 	}
 	dryRunLines = map[string][]string{
 		"heddle retry":        {"RUN", "RUN/pay --downstream", "RUN --from pay", "workflow:RUN", "workflow:RUN --from pay"},
-		"heddle rerun":        {"RUN"},
+		"heddle rerun":        {"RUN", "RUN/1 --only", "workflow:RUN", "workflow:RUN --unstarted"},
 		"heddle cancel":       {"RUN", "RUN --force", "workflow:RUN"},
-		"heddle dismiss":      {"RUN", "workflow:RUN"},
+		"heddle dismiss":      {"RUN", "workflow:RUN", "RUN/1 --skip", "workflow:RUN --skip"},
 		"heddle dismiss-mark": {"RUN"},
 		"heddle trigger":      {"RUN", "workflow:RUN kind:flow:sell"},
 		"heddle queue move":   {"RUN --priority 1", "workflow:RUN --priority 2"},
