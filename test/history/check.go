@@ -30,12 +30,15 @@ const (
 	guaranteeRepair
 	guaranteeConflict
 	guaranteeOmission
+	guaranteeSkip
+	guaranteeRerun
+	guaranteeMove
 )
 
 var guaranteeNames = []string{
 	"order", "condition", "timers", "cleanup", "concurrency", "failure branches",
 	"once", "keys", "cancel and pause", "completion", "no lost work", "counts", "bulk retries", "recommended repair",
-	"compensation first", "no conflicting repair", "omissions",
+	"compensation first", "no conflicting repair", "omissions", "skips", "reruns", "moves",
 }
 
 func (g guarantee) String() string { return fmt.Sprintf("%d (%s)", int(g), guaranteeNames[g-1]) }
@@ -78,8 +81,9 @@ type node struct {
 	isHandlerRunning            bool
 	// mayRepeat is set, after a race, from a rerun or downstream retry that may reach the node until its next start.
 	mayRepeat bool
-	// mayBeDismissed is set, after a race, once a dismissal has named the node's path.
+	// mayBeDismissed is set, after a race, once a dismissal has named the node's path. dismissedWith is the result that it gives.
 	mayBeDismissed bool
+	dismissedWith  int
 	// key is the last idempotency key. needsNewKey is set from a rerun until the next start.
 	key         string
 	needsNewKey bool
@@ -146,6 +150,8 @@ type checker struct {
 	hasRaced bool
 	// repaired has the nodes that the current step repairs. pending has the selected nodes that wait for a trial.
 	repaired, pending []*node
+	// rerun has the nodes that a rerun in the current step repeats.
+	rerun map[*node]bool
 }
 
 // check returns the violations of the first step that has any. Later ones could be mere consequences.
@@ -174,6 +180,9 @@ func check(h *history, writes writeMode) []violation {
 			c.checkProgress()
 		}
 		c.checkFailureBranches()
+		if s.action == actMove {
+			c.checkMove()
+		}
 		if len(c.violations) > 0 {
 			return c.violations
 		}

@@ -8,19 +8,29 @@ func (c *checker) readCommand() {
 	if c.nodes[rootNumber].before.isFinished() {
 		c.isPaused = false
 	}
-	c.repaired = nil
+	c.repaired, c.rerun = nil, nil
 	switch {
 	case c.conflict != "":
 		c.pending = nil
-		if c.action.repairsFailures() {
+		if c.action.repairsFailures() || c.action == actRerun {
 			return
 		}
 	case c.action.isRecommended():
 		c.readRecommended()
 	case c.action.hasSelection():
 		c.readSelection()
+	case c.refusal != nil && c.action == actRerun:
+		c.checkRerunRefusal()
+	case c.refusal != nil && c.skips:
+		c.checkSkipRefusal(target)
+		return
 	case c.refusal != nil:
 		c.checkRefusal(target)
+		return
+	case c.action == actRerun:
+		c.readRerun()
+	case c.skips:
+		c.readSkip(target)
 		return
 	case c.action.isRepair():
 		c.repaired = []*node{target}
@@ -45,20 +55,11 @@ func (c *checker) readCommand() {
 		}
 	case actDismiss:
 		target.liftCancel()
-		target.ending, target.result = succeeded, dismissedResult
-		if c.isSearch() {
-			target.result = 0
-		}
+		target.ending, target.result = succeeded, c.resultOfDismissal()
 	case actRetry:
 		c.readRetry(target)
 	case actDownstream:
 		c.readDownstream(target)
-	case actRerun:
-		reached := c.downstreamOf(target.contains)
-		for _, n := range c.nodes {
-			reached[n] = reached[n] || target.contains(n)
-		}
-		c.readRestart(reached)
 	}
 }
 
@@ -179,4 +180,22 @@ func (c *checker) checkRefusal(target *node) {
 // mayRefuseRepair reports whether a batch around a job is cancelled or obsolete, or was stopped before it started.
 func (n *node) mayRefuseRepair() bool {
 	return n.isUnderCancel() || n.outer.isWithin(func(b *node) bool { return isObsoleteBatch(b) || b.before.isStopped && !b.isReleased })
+}
+
+// checkMove checks that a move changes the priority of the waiting jobs, and nothing else.
+func (c *checker) checkMove() {
+	for _, n := range c.nodes {
+		want := n.before
+		if n.typ == typeJob && !want.isFinished() && !want.isRunning() {
+			want.priority = c.priority
+		} else if n.typ == typeFlow { // the listing does not show whether the flow or its child is waiting
+			want.priority = n.after.priority
+		}
+		if n.after != want {
+			c.report(guaranteeMove, n, "is %s with priority %d, instead of %s with %d", n.after.state, n.after.priority, want.state, want.priority)
+		}
+	}
+	if len(c.events) > 0 {
+		c.report(guaranteeMove, c.nodes[rootNumber], "has handlers that act because of a move")
+	}
 }

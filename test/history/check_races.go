@@ -32,14 +32,17 @@ func (c *checker) permit(command move) {
 	}
 	switch command.action {
 	case actRerun, actDownstream:
-		reached := c.downstreamOf(target.contains)
+		starts := c.possibleStarts(command)
+		reached := c.reachOf(command.only, starts...)
 		for _, n := range c.nodes {
-			n.mayRepeat = n.mayRepeat || reached[n] || target.contains(n)
-			n.isNamed = n.isNamed || (command.action == actRerun && (reached[n] || target.contains(n) || n.contains(target)))
+			n.mayRepeat = n.mayRepeat || reached[n]
+			n.isNamed = n.isNamed || (command.action == actRerun && (reached[n] || slices.ContainsFunc(starts, n.contains)))
 		}
 	case actDismiss:
 		for _, n := range c.nodes {
-			n.mayBeDismissed = n.mayBeDismissed || n.spec == target.spec // the path may now name a replacement
+			if n.spec == target.spec && !command.skips { // the path may now name a replacement
+				n.mayBeDismissed, n.dismissedWith = true, command.resultOfDismissal()
+			}
 		}
 	}
 }
@@ -89,7 +92,8 @@ func (c *checker) checkLastCommand(command move) {
 		case actRetry, actDownstream, actRerun:
 			// A report can arrive after the command, and a batch with dependencies can be obsolete.
 			mayBeObsolete := n.outer.isWithin(func(b *node) bool { return len(b.edges) > 0 })
-			if target.contains(n) && n.after.needsRepair() && len(c.endings) == 0 && !mayBeObsolete && (command.action == actRerun || !command.mayOmit(n)) {
+			isCovered := target.contains(n) && !command.isSearch() && (command.action == actRerun || !command.mayOmit(n))
+			if isCovered && n.after.needsRepair() && len(c.endings) == 0 && !mayBeObsolete {
 				c.report(guaranteeNoLostWork, n, "is %s after a %s", n.after.state, command.action)
 			}
 		}
@@ -110,7 +114,7 @@ func (c *checker) checkState(n *node) {
 	n.isReplaced = n.after.isReplaced
 	hasSucceeded := n.after.outcome() == heddle.Succeeded
 	if hasSucceeded && n.ending != succeeded && n.mayBeDismissed {
-		n.ending, n.result = succeeded, dismissedResult
+		n.ending, n.result = succeeded, n.dismissedWith
 	}
 	if !hasSucceeded && n.ending == succeeded && n.mayRepeat {
 		n.ending = ""

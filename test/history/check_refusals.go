@@ -137,13 +137,15 @@ func (c *checker) readBranchProgress(repairs []move) {
 		}
 	}
 	for _, m := range repairs {
-		if m.action != actRerun && m.action != actDownstream {
-			continue
+		var reached map[*node]bool
+		switch m.action {
+		case actRerun:
+			reached = c.reachOf(m.only, c.possibleStarts(m)...)
+		case actDownstream:
+			reached = c.downstreamOf(c.byNumber[m.target].contains)
 		}
-		target := c.byNumber[m.target]
-		reached := c.downstreamOf(target.contains)
 		for _, n := range c.nodes {
-			if reached[n] || (m.action == actRerun && target.contains(n)) {
+			if reached[n] {
 				n.hasBeenActive, n.hasStoredStep = false, false
 			}
 		}
@@ -159,12 +161,23 @@ func (c *checker) checkPlainRepairs() {
 		n.wasNamed = n.isNamed || (n.wasNamed && !n.handlesFailureOf((*node).losesFailure, anyNode))
 	}
 	isSource := func(m *node) bool { return m.isRepairedPlainly && m.after.outcome()&heddle.NotSucceeded == 0 }
-	isUnnamed := func(m *node) bool { return !m.wasNamed }
+	isBound := func(m *node) bool { return !m.wasNamed && !m.joinsRemainingFailures() }
 	for _, n := range c.nodes {
-		if n.isWork() && n.after.isRunning() && !n.after.isReplaced && !n.isWithin(isCleanup) && n.handlesFailureOf(isSource, isUnnamed) {
+		if n.isWork() && n.after.isRunning() && !n.after.isReplaced && !n.isWithin(isCleanup) && n.handlesFailureOf(isSource, isBound) {
 			c.report(guaranteeConflict, n, "is running, but the failure that it handles was repaired without Despite")
 		}
 	}
+}
+
+// joinsRemainingFailures reports whether a join has enough parents whose failures no repair has taken back.
+func (n *node) joinsRemainingFailures() bool {
+	met := 0
+	for i, parent := range n.parents {
+		if parent.after.needsRepair() && parent.after.outcome()&n.edges[i].on != 0 {
+			met++
+		}
+	}
+	return n.quorum < len(n.edges) && met >= n.quorum
 }
 
 // checkConflict checks that a refusal has changed nothing, and that the run has its cause.

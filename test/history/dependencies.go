@@ -138,12 +138,17 @@ func (n *node) search(matches, passes func(*node) bool, leavesMembers bool) *nod
 
 // downstreamOf returns the nodes that depend on any of the sources, directly or through other nodes and batches.
 func (c *checker) downstreamOf(isSource func(*node) bool) map[*node]bool {
+	return c.downstreamWithin(c.nodes[rootNumber], isSource)
+}
+
+// downstreamWithin is like downstreamOf, but never leaves a batch.
+func (c *checker) downstreamWithin(batch *node, isSource func(*node) bool) map[*node]bool {
 	reached := map[*node]bool{}
 	isAffected := func(parent *node) bool { return parent.has(func(n *node) bool { return reached[n] || isSource(n) }) }
 	for size := -1; size != len(reached); {
 		size = len(reached)
 		for _, n := range c.nodes {
-			if reached[n.outer] || slices.ContainsFunc(n.parents, isAffected) {
+			if batch.contains(n.outer) && (reached[n.outer] || slices.ContainsFunc(n.parents, isAffected)) {
 				reached[n] = true
 			}
 		}

@@ -56,6 +56,7 @@ const (
 	actGiveUp     action = "give up"
 	actPause      action = "pause"
 	actResume     action = "resume"
+	actMove       action = "move the jobs of the"
 
 	actRetryNodes      action = "retry a list of nodes in the"
 	actRetryIDs        action = "bulk retry by IDs in the"
@@ -96,17 +97,29 @@ type move struct {
 	tryFirst        int
 	despite         []string
 	includesOmitted bool
+	// skips turns a dismissal into a skip. only and unstarted are the options of a rerun.
+	skips, only, unstarted bool
+	// priority is the destination of actMove.
+	priority int
 	// commands has the commands of a race. Each is sent when the previous one has returned.
 	commands []step
 }
 
 // isSearch reports whether a repair finds its jobs with a filter. The filter of a dismissal matches only its target.
+// The target of a rerun's search is the batch of its filter.
 func (m move) isSearch() bool {
-	return m.action == actRetryFilter || (m.action == actDismiss && m.filter.Kind != "")
+	return m.action == actRetryFilter || ((m.action == actDismiss || m.action == actRerun) && m.filter.Kind != "")
+}
+
+func (m move) resultOfDismissal() int {
+	if m.isSearch() {
+		return 0
+	}
+	return dismissedResult
 }
 
 func (m move) startsOperation() bool {
-	return m.isSearch() || m.action == actRetryIDs || m.action == actBulkRecommended || m.action == actCancelFilter
+	return m.isSearch() || m.action == actRetryIDs || m.action == actBulkRecommended || m.action == actCancelFilter || m.action == actMove
 }
 
 type eventType string
@@ -165,9 +178,15 @@ func (s step) describeMove(out *strings.Builder, l listing) {
 	if s.isSearch() {
 		fmt.Fprintf(out, " {search for %v, TryFirst %d}", s.filter.States, s.tryFirst)
 	}
-	if s.includesOmitted {
-		out.WriteString(" {IncludeOmitted}")
+	option := func(isSet bool, name string) {
+		if isSet {
+			out.WriteString(" {" + name + "}")
+		}
 	}
+	option(s.includesOmitted, "IncludeOmitted")
+	option(s.skips, "skip")
+	option(s.only, "Only")
+	option(s.unstarted, "Unstarted")
 	if len(s.despite) > 0 {
 		fmt.Fprintf(out, " {Despite %v}", s.despite)
 	}

@@ -39,8 +39,9 @@ type listedNode struct {
 	// isOnTrial is set while the trial that includes the job is running, even if the job has finished.
 	isOnTrial bool
 	// child is the number of a flow's latest child.
-	child   int
-	members heddle.Counts
+	child    int
+	priority int
+	members  heddle.Counts
 }
 
 func (n listedNode) outcome() heddle.Outcome { return n.state.Outcome() }
@@ -162,6 +163,7 @@ func (g graph) convertJob(j *heddlev1.Job) (listedNode, error) {
 	n := listedNode{
 		spec: g.byName[args.Name], number: int(j.GetNode()), adder: args.Adder, state: convertState(j.GetState()),
 		finishedAt: j.GetFinishedAt().AsTime(), isStopping: j.GetCancelRequested(), isStopped: j.GetStopped(), isReplaced: j.GetReplaced(),
+		priority: int(j.GetPriority()),
 	}
 	if n.spec != nil && n.spec.isWait() {
 		n.isDueSoon = n.isActive() && n.spec.timer == shortTimer

@@ -73,11 +73,18 @@ func (p *player) drawMove() move {
 	offerInSomeRuns(3, actDownstream, canRetry)
 	offer(30, actDownstream, func(n listedNode) bool { return n.needsRepair() && p.precedesRunningAddition(n.spec) })
 	offerInSomeRuns(2, actRerun, func(n listedNode) bool { return n.isFinished() && p.wasActive(n.number) })
+	offerInSomeRuns(4, actRerun, func(n listedNode) bool { return n.isFinished() && p.wasActive(n.number) && n.spec.batch != p.root })
+	offer(8, actRerun, p.precedesReadyJob)
+	offerInSomeRuns(2, actMove, isOpenRun)
 	offer(12, actSignal, func(n listedNode) bool { return n.isAddedWait() && awaitsSignal(n) })
 	offer(4, actDownstream, isAnsweredAddedWait)
 	offer(12, actDownstream, func(n listedNode) bool { return isAnsweredAddedWait(n) && p.isInFinishedBatch(n) })
 	offer(4, actRerun, func(n listedNode) bool { return n.isAddedWait() && n.isFinished() && p.wasActive(n.number) })
 	offerInSomeRuns(4, actDismiss, func(n listedNode) bool { return n.needsRepair() && !n.spec.isBatch() })
+	skips := p.uses("skips by command", 100)
+	if skips {
+		offer(16, actDismiss, isFailedJob)
+	}
 	offer(6, actDismiss, func(n listedNode) bool { return n.needsRepair() && n.spec.isWork() && p.precedesDelay(n.spec) })
 	offerInSomeRuns(2, actGiveUp, func(n listedNode) bool { return n.spec.hold && n.outcome() == heddle.Failed })
 	offerInSomeRuns(2, actGiveUp, isFailedJob)
@@ -99,11 +106,18 @@ func (p *player) drawMove() move {
 		return move{action: pick(p.dice, actRerun, actCancel)}
 	}
 	m := pick(p.dice, moves...)
-	if m.action == actReturn {
+	switch m.action {
+	case actReturn:
 		m.endings = p.drawEndings(m.target)
-	}
-	if m.action == actDismiss {
+	case actRerun:
+		return p.drawRerun(m)
+	case actMove:
+		m.priority = 1 + p.IntN(4)
+	case actDismiss:
 		m.filter = p.drawDismissalFilter(p.nodes[m.target])
+		if skips && p.chance(85) {
+			return p.drawSkip(m)
+		}
 	}
 	if m.action.isRetry() || m.action.hasSelection() || m.isSearch() {
 		m.includesOmitted = p.chance(35)

@@ -206,8 +206,13 @@ func (p *player) send(ctx context.Context, s *step) (err error) {
 	case actStopTrial:
 		err = p.operation.Stop(ctx)
 	case actRerun:
-		_, err = p.run.Rerun(ctx, path)
+		err = p.sendRerun(ctx, m, path)
+	case actMove:
+		p.operation, err = p.client.MoveJobs(ctx, heddle.JobFilter{WorkflowID: p.run.ID()}, heddle.Move{Priority: m.priority})
 	case actDismiss:
+		if m.skips {
+			return p.sendSkip(ctx, m, path)
+		}
 		if m.isSearch() {
 			return p.startOperation(ctx, m)
 		}

@@ -81,12 +81,15 @@ func (p *player) drawRacingCommand(first move) move {
 		{action: actRetry, target: pick(p.dice, rootNumber, target(mayBecomeActive)), includesOmitted: p.chance(50)},
 		{action: pick(p.dice, actDownstream, actRecommended)},
 		{action: actPause},
+		{action: actMove, priority: 1 + p.IntN(4)},
 	}
 	if p.isPaused {
 		moves = append(moves, move{action: actResume})
 	}
 	if first.action == actCancel {
-		moves = append(moves, slices.Repeat([]move{{action: actRerun, target: first.target}, {action: actRetry, target: first.target}}, 3)...)
+		rerun := p.drawRerun(move{action: actRerun, target: first.target})
+		moves = append(moves, slices.Repeat([]move{rerun, {action: actRetry, target: first.target}}, 3)...)
+		moves = append(moves, move{action: actDismiss, target: first.target, skips: true})
 	}
 	return pick(p.dice, moves...)
 }

@@ -31,7 +31,7 @@ func summarize(verdicts []verdict) string {
 		}
 	}
 	text := fmt.Sprintf("%d runs with %d moves: %d violate a guarantee, %d are incomplete", len(verdicts), moves, violating, incomplete)
-	text += "\n" + summarizeRepairs(verdicts)
+	text += "\n" + summarizeRepairs(verdicts) + "\n" + summarizeForms(verdicts)
 	for _, g := range slices.Sorted(maps.Keys(seeds)) {
 		text += fmt.Sprintf("\nguarantee %v: %d runs, such as the seeds %v", g, len(seeds[g]), seeds[g][:min(len(seeds[g]), 8)])
 	}
@@ -70,6 +70,39 @@ func summarizeRepairs(verdicts []verdict) string {
 	text += fmt.Sprintf("\n  %s proceeded plainly\n  %s proceeded with Despite", share(plain), share(despite))
 	for _, known := range conflicts {
 		text += fmt.Sprintf("\n  %s were refused because %s", share(refused[known.conflict]), known.conflict)
+	}
+	return text
+}
+
+// summarizeForms counts the accepted skips, reruns and moves by their form.
+func summarizeForms(verdicts []verdict) string {
+	counts := map[string]int{}
+	for _, v := range verdicts {
+		for i, played := range v.steps {
+			for _, s := range append([]step{played}, played.commands...) {
+				reruns := s.action == actRerun
+				takesBack := func(n listedNode) bool { return reruns && !s.only && isReady(n) && !s.after[n.number].isActive() }
+				for form, matches := range map[string]bool{
+					"skips of a job":        s.skips && !s.isSearch() && !played.after[s.target].spec.isBatch(),
+					"skips of a batch":      s.skips && played.after[s.target].spec.isBatch(),
+					"skips by filter":       s.skips && s.isSearch(),
+					"reruns":                reruns,
+					"reruns with Only":      s.only,
+					"reruns by filter":      reruns && s.isSearch(),
+					"reruns with Unstarted": s.unstarted,
+					"reruns that take back": s.after != nil && i > 0 && len(v.steps[i-1].after.filter(takesBack)) > 0,
+					"moves of jobs":         s.action == actMove,
+				} {
+					if matches && s.refusal == nil {
+						counts[form]++
+					}
+				}
+			}
+		}
+	}
+	text := "accepted, among others:"
+	for _, form := range slices.Sorted(maps.Keys(counts)) {
+		text += fmt.Sprintf("\n  %d %s", counts[form], form)
 	}
 	return text
 }
