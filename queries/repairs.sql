@@ -126,10 +126,13 @@ SELECT c.answer FROM batches b
  CROSS JOIN LATERAL (SELECT i.answer FROM calls i WHERE i.workflow_id = b.workflow_id AND i.node = b.parent AND i.child = b.node OFFSET 0) c
  WHERE b.workflow_id = @id AND b.node = @batch AND c.answer IS NOT NULL;
 
--- name: JobsWithSteps :many
--- Those of some jobs that have a stored step. See internal/payload/failedstep for chr(21).
+-- name: JobsThatHaveWorked :many
+-- Those of some jobs that have a stored step, or have ended in an attempt, now or before a repair (KeepEnds).
+-- See internal/payload/failedstep for chr(21).
 SELECT r.node::int4 AS node FROM (SELECT unnest(@nodes::int4[]) AS node) r
- WHERE EXISTS (SELECT FROM steps s WHERE s.workflow_id = @id AND s.node = r.node AND ascii(s.name) <> 21 OFFSET 0);
+ WHERE EXISTS (SELECT FROM steps s WHERE s.workflow_id = @id AND s.node = r.node AND ascii(s.name) <> 21 OFFSET 0)
+    OR EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = r.node AND f.started_at IS NOT NULL OFFSET 0)
+    OR EXISTS (SELECT FROM attempts a WHERE a.workflow_id = @id AND a.node = r.node AND a.undone_at IS NOT NULL AND a.started_at IS NOT NULL OFFSET 0);
 
 -- name: SetSkipReasons :exec
 UPDATE finished_jobs f SET entered = coalesce(f.entered, f.xmin), error = @reason::text, error_codes = ''

@@ -121,35 +121,35 @@ func (cmd *lockedCommand) ask(event dag.Event) (dag.Decision, error) {
 	return g.decision, err
 }
 
-// hadAttempt is dag.Region.HadAttempt. A job that has only snoozed may have stored steps. If that is not known yet, it is
-// noted in g.stepsToRead, and the rules are asked again.
+// hadAttempt is dag.Region.HadAttempt. The row does not count snoozes, which may have stored steps, or attempts that were
+// cancelled. If those are not known yet, the job is noted in g.workToRead, and the rules are asked again.
 func (g *graph) hadAttempt(id dag.ID) bool {
 	row := g.rows[id]
 	if row.attempt > 0 || row.flags&tables.FlagCutOff != 0 {
 		return true
 	}
-	hasSteps, isKnown := g.hasSteps[id]
+	hasWorked, isKnown := g.hasWorked[id]
 	if row.turn > 0 && !isKnown {
-		g.stepsToRead = append(g.stepsToRead, int32(id))
+		g.workToRead = append(g.workToRead, int32(id))
 	}
-	return hasSteps
+	return hasWorked
 }
 
-// readSteps finds out which of the jobs in g.stepsToRead have stored steps.
-func (g *graph) readSteps(ctx context.Context, tx *pipelinedTx) error {
-	if len(g.stepsToRead) == 0 {
+// readWork finds out which of the jobs in g.workToRead have stored a step, or have ended in an attempt.
+func (g *graph) readWork(ctx context.Context, tx *pipelinedTx) error {
+	if len(g.workToRead) == 0 {
 		return nil
 	}
-	if g.hasSteps == nil {
-		g.hasSteps = map[dag.ID]bool{}
+	if g.hasWorked == nil {
+		g.hasWorked = map[dag.ID]bool{}
 	}
-	for _, node := range g.stepsToRead {
-		g.hasSteps[dag.ID(node)] = false
+	for _, node := range g.workToRead {
+		g.hasWorked[dag.ID(node)] = false
 	}
-	found, err := tx.queries().JobsWithSteps(ctx, db.JobsWithStepsParams{ID: g.id, Nodes: g.stepsToRead})
+	found, err := tx.queries().JobsThatHaveWorked(ctx, db.JobsThatHaveWorkedParams{ID: g.id, Nodes: g.workToRead})
 	for _, node := range found {
-		g.hasSteps[dag.ID(node)] = true
+		g.hasWorked[dag.ID(node)] = true
 	}
-	g.stepsToRead = nil
+	g.workToRead = nil
 	return err
 }

@@ -168,19 +168,22 @@ func (q *Queries) CountReplaceable(ctx context.Context, arg CountReplaceablePara
 	return items, nil
 }
 
-const jobsWithSteps = `-- name: JobsWithSteps :many
+const jobsThatHaveWorked = `-- name: JobsThatHaveWorked :many
 SELECT r.node::int4 AS node FROM (SELECT unnest($1::int4[]) AS node) r
  WHERE EXISTS (SELECT FROM steps s WHERE s.workflow_id = $2 AND s.node = r.node AND ascii(s.name) <> 21 OFFSET 0)
+    OR EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = $2 AND f.node = r.node AND f.started_at IS NOT NULL OFFSET 0)
+    OR EXISTS (SELECT FROM attempts a WHERE a.workflow_id = $2 AND a.node = r.node AND a.undone_at IS NOT NULL AND a.started_at IS NOT NULL OFFSET 0)
 `
 
-type JobsWithStepsParams struct {
+type JobsThatHaveWorkedParams struct {
 	Nodes []int32
 	ID    uid.Workflow
 }
 
-// Those of some jobs that have a stored step. See internal/payload/failedstep for chr(21).
-func (q *Queries) JobsWithSteps(ctx context.Context, arg JobsWithStepsParams) ([]int32, error) {
-	rows, err := q.db.Query(ctx, jobsWithSteps, arg.Nodes, arg.ID)
+// Those of some jobs that have a stored step, or have ended in an attempt, now or before a repair (KeepEnds).
+// See internal/payload/failedstep for chr(21).
+func (q *Queries) JobsThatHaveWorked(ctx context.Context, arg JobsThatHaveWorkedParams) ([]int32, error) {
+	rows, err := q.db.Query(ctx, jobsThatHaveWorked, arg.Nodes, arg.ID)
 	if err != nil {
 		return nil, err
 	}
