@@ -120,14 +120,15 @@ func (d *decider) withoutMembersRestartedLater(affected, starts []nodeIndex) []n
 }
 
 // replacedByRerun returns the nodes that a rerun drops, or a refusal if one of them is under way and cannot be
-// taken back. If the event lists only some of them, one job that is under way stands for others.
+// taken back. A job that an earlier command has replaced may finish its attempt. If the event lists only some of the
+// nodes, one job that is under way stands for others.
 func (d *decider) replacedByRerun(e *Event) (replaced []nodeIndex, err error) {
 	for _, id := range e.Replaced {
 		node, loaded := d.require(id)
 		if !loaded {
 			continue
 		}
-		if n := &d.nodes[node]; n.isUnderWay() && (len(e.WithReplaced) > 0 || !d.canTakeBack(node)) {
+		if n := &d.nodes[node]; n.isUnderWay() && (len(e.WithReplaced) > 0 || !(n.Replaced || d.canTakeBack(node))) {
 			return nil, refused("%s has not finished, and the rerun would add a duplicate of it; wait for it to finish, or cancel it", label(n))
 		}
 		replaced = append(replaced, node)
