@@ -61,6 +61,8 @@ func (c *checker) mayBeSkipped(n *node) bool {
 	// A later repair does not revive a step whose own parents have kept their outcomes.
 	wasObsolete := !n.hasChanged() && n.isInBranchOf(func(m *node) bool { return m.wasRepaired }) &&
 		!n.isWithin(func(m *node) bool { return slices.ContainsFunc(m.parents, (*node).isRepeated) })
+	// A node that has followed an early cancel may run, but it lies in the branch of the cancelled job too.
+	isObsolete = isObsolete || slices.ContainsFunc(n.parents, func(m *node) bool { return n.followedEarlyCancelOf(m) && m.isObsolete(afterStep) })
 	return n.ending == skipped || isObsolete || wasObsolete || n.isUnderCancel() || c.mayHaveLostRace(n)
 }
 

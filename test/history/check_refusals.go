@@ -220,6 +220,7 @@ func (c *checker) hasCauseOfConflict() bool {
 // mayHaveDoneWork is false for a job that has not started, or has only failed.
 func (n *node) mayHaveDoneWork() bool {
 	isDoneByHand := n.before.outcome() == heddle.Failed && n.isWithin(func(m *node) bool { return m.wasGivenUp })
-	hasChildSucceeded := n.typ == typeFlow && n.ending == succeeded
-	return n.before.isRunning() || n.before.outcome() == heddle.Succeeded || n.mayHaveStoredStep || isDoneByHand || hasChildSucceeded
+	// A flow that was cancelled during its call has a compensation status, because the call may have done its work.
+	hasChildWorked := n.typ == typeFlow && (n.ending == succeeded || n.hasEverStarted && n.before.outcome() == heddle.Cancelled)
+	return n.before.isRunning() || n.before.outcome() == heddle.Succeeded || n.mayHaveStoredStep || isDoneByHand || hasChildWorked
 }

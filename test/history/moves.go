@@ -74,7 +74,7 @@ func (p *player) drawMove() move {
 	offer(30, actDownstream, func(n listedNode) bool { return n.needsRepair() && p.precedesRunningAddition(n.spec) })
 	offerInSomeRuns(2, actRerun, func(n listedNode) bool { return n.isFinished() && p.wasActive(n.number) })
 	offerInSomeRuns(4, actRerun, func(n listedNode) bool { return n.isFinished() && p.wasActive(n.number) && n.spec.batch != p.root })
-	offer(8, actRerun, p.precedesReadyJob)
+	offer(16, actRerun, p.precedesReadyJob)
 	offerInSomeRuns(2, actMove, isOpenRun)
 	offer(12, actSignal, func(n listedNode) bool { return n.isAddedWait() && awaitsSignal(n) })
 	offer(4, actDownstream, isAnsweredAddedWait)
@@ -100,7 +100,7 @@ func (p *player) drawMove() move {
 	if p.isPaused {
 		offer(6, actResume, isOpenRun)
 	} else {
-		offerInSomeRuns(2, actPause, isOpenRun)
+		offerInSomeRuns(4, actPause, isOpenRun)
 	}
 	if len(moves) == 0 {
 		return move{action: pick(p.dice, actRerun, actCancel)}
