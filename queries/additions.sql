@@ -23,6 +23,18 @@ ON CONFLICT DO NOTHING;
 SELECT first_node, nodes, by_node::int4 AS by_node, (strpos(key, '/') > 0)::bool AS at_once, coalesce(replaced, false)::bool AS replaced
   FROM append_keys WHERE workflow_id = @id AND by_node > 0 AND (replaced OR NOT @only_replaced::bool) ORDER BY first_node;
 
+-- name: AdditionsToReplace :many
+-- What these jobs have added, directly or through added jobs, and what earlier commands have replaced.
+WITH RECURSIVE gone AS (
+    SELECT node AS lo, node AS hi, false AS is_added FROM unnest(@nodes::int4[]) node
+    UNION
+    SELECT first_node, first_node + nodes - 1, true FROM append_keys k WHERE k.workflow_id = @id AND k.replaced AND k.by_node > 0
+    UNION
+    SELECT a.first_node, a.first_node + a.nodes - 1, true
+      FROM gone g CROSS JOIN LATERAL (SELECT * FROM append_keys i WHERE i.workflow_id = @id AND i.by_node BETWEEN g.lo AND g.hi AND i.replaced IS NULL OFFSET 0) a
+)
+SELECT lo::int4 AS first_node, (hi - lo + 1)::int4 AS nodes FROM gone WHERE is_added;
+
 -- name: ReplaceAdditions :exec
 -- Of jobs whose inputs change, and of the jobs that those have added. Keys and names become free.
 -- The jobs in the large batches are left to RenameReplaced.

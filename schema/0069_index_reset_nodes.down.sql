@@ -1,2 +1,2 @@
--- Takes ACCESS EXCLUSIVE on batches and finished_jobs, for a moment.
-DROP INDEX batches_reset, finished_reset;
+-- Takes ACCESS EXCLUSIVE on batches, finished_jobs and append_keys, for a moment.
+DROP INDEX batches_reset, finished_reset, append_keys_replaced;

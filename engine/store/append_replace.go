@@ -107,20 +107,17 @@ func (graphs *graphSet) dropReplacedNodes(ctx context.Context, tx *pipelinedTx, 
 
 // findReplacedNodes sets g.replaced from the decision.
 func (g *graph) findReplacedNodes(ctx context.Context, tx *pipelinedTx) error {
-	startsOver := map[dag.ID]bool{}
+	var startsOver []int32
 	for i := range g.decision.Changes {
 		change := &g.decision.Changes[i]
 		if row := g.rows[change.Node.ID]; !change.Node.IsBatch && change.OtherInputs(&row.before) {
-			startsOver[change.Node.ID] = true
+			startsOver = append(startsOver, int32(change.Node.ID))
 		}
 	}
 	g.replaced = replacedNodes{}
 	found := &g.replaced
-	const onlyReplaced = false
-	queueQuery(tx, db.AdditionsQuery, g.id, onlyReplaced).forEach(func(row db.AdditionsView) { // a job comes before the nodes that it adds
-		if by := dag.ID(row.ByNode()); row.Replaced() || startsOver[by] || found.ranges.has(by) {
-			found.ranges.add(dag.ID(row.FirstNode()), dag.ID(row.FirstNode()+row.Nodes()-1))
-		}
+	queueQuery(tx, db.AdditionsToReplaceQuery, startsOver, g.id).forEach(func(row db.NodeRangeView) {
+		found.ranges.add(dag.ID(row.FirstNode()), dag.ID(row.FirstNode()+row.Nodes()-1))
 	})
 	if err := tx.send(ctx); err != nil {
 		return err

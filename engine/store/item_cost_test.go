@@ -28,7 +28,8 @@ func TestStatementsAboutOneItemDoNotReadTheOthers(t *testing.T) {
 	if _, err := s.Cancel(ctx, reign, id, dag.Root, false, nil); err != nil {
 		t.Fatal(err)
 	}
-	exec(t, s, `ANALYZE batches, finished_jobs`)
+	exec(t, s, `INSERT INTO append_keys (workflow_id, key, first_node, nodes, by_node) SELECT workflow_id, node, node + 1, 1, node FROM finished_jobs WHERE name = 'render'`)
+	exec(t, s, `ANALYZE batches, finished_jobs, append_keys`)
 
 	tx, err := s.mainPool.Begin(ctx)
 	if err != nil {
@@ -49,6 +50,9 @@ func TestStatementsAboutOneItemDoNotReadTheOthers(t *testing.T) {
 	for name, read := range map[string]func() (any, error){
 		"TakenNames": func() (any, error) {
 			return q.TakenNames(ctx, db.TakenNamesParams{Ids: []uid.Workflow{id}, Batches: []int32{firstItem}, Names: []string{"follow-up"}})
+		},
+		"AdditionsToReplace": func() (any, error) {
+			return q.AdditionsToReplace(ctx, db.AdditionsToReplaceParams{ID: id, Nodes: []int32{firstItem + 1}})
 		},
 		"ResetParents":  func() (any, error) { return q.ResetParents(ctx, db.ResetParentsParams{ID: id, MaxRows: items}) },
 		"DetachedCalls": func() (any, error) { return q.DetachedCalls(ctx, db.DetachedCallsParams{ID: id, MaxRows: items}) },

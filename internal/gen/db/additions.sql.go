@@ -97,6 +97,49 @@ func (q *Queries) Additions(ctx context.Context, arg AdditionsParams) ([]Additio
 	return items, nil
 }
 
+const additionsToReplace = `-- name: AdditionsToReplace :many
+WITH RECURSIVE gone AS (
+    SELECT node AS lo, node AS hi, false AS is_added FROM unnest($1::int4[]) node
+    UNION
+    SELECT first_node, first_node + nodes - 1, true FROM append_keys k WHERE k.workflow_id = $2 AND k.replaced AND k.by_node > 0
+    UNION
+    SELECT a.first_node, a.first_node + a.nodes - 1, true
+      FROM gone g CROSS JOIN LATERAL (SELECT workflow_id, key, first_node, nodes, by_node, replaced, is_part FROM append_keys i WHERE i.workflow_id = $2 AND i.by_node BETWEEN g.lo AND g.hi AND i.replaced IS NULL OFFSET 0) a
+)
+SELECT lo::int4 AS first_node, (hi - lo + 1)::int4 AS nodes FROM gone WHERE is_added
+`
+
+type AdditionsToReplaceParams struct {
+	Nodes []int32
+	ID    uid.Workflow
+}
+
+type AdditionsToReplaceRow struct {
+	FirstNode int32
+	Nodes     int32
+}
+
+// What these jobs have added, directly or through added jobs, and what earlier commands have replaced.
+func (q *Queries) AdditionsToReplace(ctx context.Context, arg AdditionsToReplaceParams) ([]AdditionsToReplaceRow, error) {
+	rows, err := q.db.Query(ctx, additionsToReplace, arg.Nodes, arg.ID)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []AdditionsToReplaceRow
+	for rows.Next() {
+		var i AdditionsToReplaceRow
+		if err := rows.Scan(&i.FirstNode, &i.Nodes); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const headersOfWorkflows = `-- name: HeadersOfWorkflows :many
 SELECT w.id, (CASE WHEN w.digest IS NOT NULL THEN w.headers
                    ELSE coalesce((SELECT j.opts FROM jobs j WHERE j.workflow_id = w.id AND j.node = 1),
