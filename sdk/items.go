@@ -2,9 +2,13 @@ package heddle
 
 import (
 	"context"
+	"fmt"
+
+	"connectrpc.com/connect"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/rules/overlay"
+	"github.com/heddle-io/heddle/sdk/internal/rpc"
 )
 
 // Skip gives up one item. The failed or cancelled job at path ends as if its handler had returned [Skip], so the jobs
@@ -40,7 +44,8 @@ func (c *Client) SkipJobs(ctx context.Context, f JobFilter, opts ...SkipJobsOpti
 type RerunJobsOptions struct {
 	// Only is as in [RerunOptions].
 	Only bool
-	// Unstarted omits each matching job if a dependent job in its own batch, or a job that it added, has had an attempt.
+	// Unstarted omits each matching job if a dependent job in its own batch, or a job that it added, has had an attempt,
+	// or if one of them was cancelled. If nothing follows the job in that batch, later work counts instead, unless Only is set.
 	// The omitted jobs count in [OperationStatus.PassedOver]. Use it in a paused run, to replace the results that nothing
 	// has used yet.
 	Unstarted bool
@@ -58,4 +63,16 @@ func (c *Client) RerunJobs(ctx context.Context, f JobFilter, opts ...RerunJobsOp
 	o := overlay.Merged(opts)
 	req := &heddlev1.OperationServiceStartRequest{Action: heddlev1.Action_ACTION_RERUN, Only: o.Only, Unstarted: o.Unstarted, Note: o.Note}
 	return c.startOperation(ctx, "rerun jobs", &f, req, StateSucceeded, StateFailed, StateCancelled, StateSkipped)
+}
+
+// requireUpgradedEngines refuses a request that an engine of 0.10.0 would take for another one, because it ignores
+// unknown fields and actions. Only the engines of later releases accept typed values.
+func (c *Client) requireUpgradedEngines(ctx context.Context, op string) error {
+	res, err := call(ctx, c, op, rpc.Repeatable, func(ctx context.Context, e *rpc.Engine, _ int) (*heddlev1.AccessServiceWhoAmIResponse, error) {
+		return messageOf(rpc.API(e).Access.WhoAmI(ctx, connect.NewRequest(&heddlev1.AccessServiceWhoAmIRequest{})))
+	})
+	if err == nil && !res.GetAcceptsTyped() {
+		return fmt.Errorf("%s: %w: an engine runs a release before 0.11.0; finish the upgrade, and then repeat the call", op, ErrRefused)
+	}
+	return err
 }

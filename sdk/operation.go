@@ -130,6 +130,11 @@ func (c *Client) startOperation(ctx context.Context, op string, f *JobFilter, re
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", op, invalid(err))
 	}
+	if req.GetSkip() || req.GetAction() == heddlev1.Action_ACTION_RERUN || req.GetAction() == heddlev1.Action_ACTION_MOVE {
+		if err := c.requireUpgradedEngines(ctx, op); err != nil {
+			return nil, err
+		}
+	}
 	if err := c.resolveUniqueKey(ctx, filter.Unique); err != nil {
 		return nil, err
 	}

@@ -499,6 +499,11 @@ func (r *Run) dismiss(ctx context.Context, op string, req *heddlev1.DismissReque
 	if err != nil {
 		return err
 	}
+	if req.GetSkip() {
+		if err := c.requireUpgradedEngines(ctx, op); err != nil {
+			return err
+		}
+	}
 	return r.callForPaths(ctx, op, rpc.OnceOnly, []string{req.GetPath()}, func(ctx context.Context, e *rpc.Engine, path string) error {
 		req.WorkflowId, req.Path, req.Lease = r.id, path, r.leaseOfCaller(ctx)
 		res, err := messageOf(rpc.API(e).Workflows.Dismiss(ctx, connect.NewRequest(req)))

@@ -152,6 +152,11 @@ func (r *Run) Rerun(ctx context.Context, path string, opts ...RerunOptions) (int
 			return 0, invalid(fmt.Errorf("rerun: Args: %w", err))
 		}
 	}
+	if o.Only {
+		if err := c.requireUpgradedEngines(ctx, "rerun"); err != nil {
+			return 0, err
+		}
+	}
 	return call(ctx, c, "rerun", rpc.OnceOnly, func(ctx context.Context, e *rpc.Engine, _ int) (int, error) {
 		res, err := rpc.API(e).Workflows.Rerun(ctx, connect.NewRequest(&heddlev1.RerunRequest{WorkflowId: r.id, Path: path, Args: args, Only: o.Only}))
 		if err != nil {

@@ -2,6 +2,7 @@ package upgrade
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ import (
 	"github.com/heddle-io/heddle/internal/test/enginetest"
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 	"github.com/heddle-io/heddle/internal/uid"
+	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/test/harness"
 )
 
@@ -23,6 +25,8 @@ func errorOf[Req, Res any](t *testing.T, method func(context.Context, *connect.R
 	_, err := method(t.Context(), connect.NewRequest(m))
 	return err
 }
+
+func errorAfter[T any](_ T, err error) error { return err }
 
 // A leader of the last release would retry dangerous jobs, and would ignore failure branches.
 func TestNoRepairReachesALeaderOfTheLastRelease(t *testing.T) {
@@ -96,6 +100,23 @@ func TestNoRepairReachesALeaderOfTheLastRelease(t *testing.T) {
 		"bulk dismissal":    inBulk(heddlev1.Action_ACTION_DISMISS),
 	} {
 		wantRefusal(what, err, "finish the upgrade")
+	}
+
+	// A new client may also call the old leader directly.
+	client, err := heddle.NewClient(heddle.ClientConfig{Addrs: []string{urlOf(old)}})
+	check(t, err)
+	defer client.Close()
+	ctx, all := t.Context(), heddle.JobFilter{All: true}
+	for what, err := range map[string]error{
+		"Skip":      client.Run(run).Skip(ctx, "a", ""),
+		"Only":      errorAfter(client.Run(run).Rerun(ctx, "a", heddle.RerunOptions{Only: true})),
+		"SkipJobs":  errorAfter(client.SkipJobs(ctx, all)),
+		"RerunJobs": errorAfter(client.RerunJobs(ctx, all)),
+		"MoveJobs":  errorAfter(client.MoveJobs(ctx, all, heddle.Move{Priority: 1})),
+	} {
+		if !errors.Is(err, heddle.ErrRefused) || !strings.Contains(err.Error(), "finish the upgrade") {
+			t.Errorf("%s: got %v, want a refusal because of the old engine", what, err)
+		}
 	}
 
 	// An exclusion is urgent, so it works although the leader does not know the method.
