@@ -10,7 +10,7 @@ import (
 // This file has the reruns that concern single items, such as one customer of a campaign.
 
 // ErrDependentStarted is why SelectReruns omits a node with Event.Unstarted. It wraps ErrRefused.
-var ErrDependentStarted = fmt.Errorf("%w: a job that depends on it has had an attempt", ErrRefused)
+var ErrDependentStarted = fmt.Errorf("%w: a job that depends on it has had an attempt, or the item was given up", ErrRefused)
 
 // itemOf returns the batch that stands for the item of a node: the batch directly around a job, or else the node itself.
 func itemOf(n *Node) ID {
@@ -65,7 +65,7 @@ func (d *decider) selectReruns(e *Event) {
 		}
 		_, _, flowRefusal := d.callToRepair(node)
 		refusal := cmp.Or(flowRefusal, d.checkCanRerun(node), d.checkNotInCancelledBatch(node))
-		if refusal == nil && e.Unstarted && search.followsStart(node, itemOf(&d.nodes[node])) {
+		if refusal == nil && e.Unstarted && (d.nodes[node].isGivenUp() || search.followsStart(node, search.scopeOf(node, e.Only))) {
 			refusal = ErrDependentStarted
 		}
 		if refusal != nil {
@@ -103,6 +103,27 @@ func (s *attemptSearch) loadAdditions() (loaded bool) {
 	return loaded
 }
 
+// scopeOf returns the batch in which the dependents of a node are looked for. That is its item, unless they all lie outside
+// it, and the rerun would reach them.
+func (s *attemptSearch) scopeOf(node nodeIndex, only bool) ID {
+	d := s.d
+	item := itemOf(&d.nodes[node])
+	if only || d.nodes[node].IsBatch || len(s.addedBy[d.nodes[node].ID]) > 0 {
+		return item
+	}
+	for edge := range concat(d.edgesOut(node)) {
+		if child, loaded := d.require(edge.Child); !loaded || d.liesInside(child, item) {
+			return item
+		}
+	}
+	return Root
+}
+
+// isGivenUp reports whether a node was cancelled, other than by a batch that failed fast, or was skipped after its release.
+func (n *Node) isGivenUp() bool {
+	return n.Outcome == Cancelled && !n.Stopped || n.SelfSkipped
+}
+
 // once calls search at most once for each boundary.
 func (s *attemptSearch) once(key boundaryInItem, search func() bool) bool {
 	found, isKnown := s.known[key]
@@ -114,11 +135,11 @@ func (s *attemptSearch) once(key boundaryInItem, search func() bool) bool {
 	return found
 }
 
-// isOrPrecedes reports whether a node inside an item has had an attempt, or comes before a job that has.
+// isOrPrecedes reports whether a node inside an item has had an attempt or was given up, or comes before such a job.
 func (s *attemptSearch) isOrPrecedes(id, item ID) bool {
 	d := s.d
 	node, loaded := d.require(id)
-	return loaded && !d.nodes[node].Replaced && d.liesInside(node, item) && (d.hadAttempt(node) || s.followsStart(node, item))
+	return loaded && !d.nodes[node].Replaced && d.liesInside(node, item) && (d.hadAttempt(node) || d.nodes[node].isGivenUp() || s.followsStart(node, item))
 }
 
 // followsStart reports whether an attempt was made inside a node, by its additions, or after it.

@@ -45,8 +45,6 @@ func (d *decider) checkCanSkip(job nodeIndex, e *Event) error {
 		return refused("%s fills a batch, which would succeed without the missing jobs; retry it instead", label(n))
 	case n.Call:
 		return refused("%s is a call of a flow, which needs its result; skip the flow, or dismiss the call with a result", label(n))
-	case !n.Released:
-		return refused("%s was cancelled before its dependencies had finished; skip one of them instead", label(n))
 	case !e.Recheck:
 	case n.Stopped:
 		return refused("%s was only stopped by its batch, and resumes once the batch's failures are repaired or skipped", label(n))

@@ -149,7 +149,7 @@ func (f *RetryFindings) BranchNotes() []string {
 }
 
 func (f *RetryFindings) omittedStartedText() string {
-	return countOf(f.OmittedStarted, "job") + " whose dependent work has had an attempt"
+	return countOf(f.OmittedStarted, "job") + " whose dependent work has had an attempt, or whose item was cancelled"
 }
 
 // selectionNotes returns the sentences about which work is retried, and which is not.
@@ -192,7 +192,7 @@ func (f *RetryFindings) Notes() []string {
 		notes = append(notes, fmt.Sprintf("The retry includes %s still stopping. Each restarts once it has stopped, unless it succeeds or is an email that %s.", countOf(f.StoppingJobs, "job"), errcode.MayHaveBeenDelivered))
 	}
 	if f.CancelsTakenBack > 0 {
-		notes = append(notes, fmt.Sprintf("The retry reverts the cancellation of %s, so the cancelled work will run.", countOf(f.CancelsTakenBack, "job")))
+		notes = append(notes, fmt.Sprintf("This reverts the cancellation of %s, so the cancelled work will run.", countOf(f.CancelsTakenBack, "job")))
 	}
 	if f.HasUndoingFlow {
 		notes = append(notes, "However, a stopping flow that has undo functions still runs them, and then cannot continue. It can only be started over, with the fresh option.")

@@ -79,13 +79,13 @@ func (cmd *lockedCommand) prepareRerun(request *model.Rerun) (starts []dag.ID, e
 		return nil, fmt.Errorf("%w: only a job or a flow has arguments; specify a job or flow, or omit the arguments", model.ErrRefused)
 	}
 	if request.Unstarted {
-		selection, err := cmd.ask(dag.Event{Kind: dag.SelectReruns, Members: starts, Unstarted: true})
+		selection, err := cmd.ask(dag.Event{Kind: dag.SelectReruns, Members: starts, Only: request.Only, Unstarted: true})
 		if err != nil {
 			return nil, err
 		}
 		starts = slices.DeleteFunc(slices.Clone(starts), func(id dag.ID) bool { return errors.Is(selection.Omitted[id], dag.ErrDependentStarted) })
 		if len(starts) == 0 {
-			return nil, fmt.Errorf("%w: the dependent work has had an attempt, so the unstarted option (--unstarted) leaves nothing to rerun; to repeat that work too, omit the option", model.ErrRefused)
+			return nil, fmt.Errorf("%w: the dependent work has had an attempt or was cancelled, so the unstarted option (--unstarted) leaves nothing to rerun; to repeat that work too, omit the option", model.ErrRefused)
 		}
 	}
 	if changesArgs {

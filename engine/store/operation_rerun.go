@@ -35,7 +35,7 @@ func (s *Store) rerunSelected(ctx context.Context, tx *pipelinedTx, graphs *grap
 		case g == nil: // the run was deleted
 			result.passedOver += int64(len(turn.Nodes))
 		default:
-			g.events = []dag.Event{{Kind: dag.SelectReruns, Members: turn.Nodes, Unstarted: op.Request.GetUnstarted()}}
+			g.events = []dag.Event{{Kind: dag.SelectReruns, Members: turn.Nodes, Only: op.Request.GetOnly(), Unstarted: op.Request.GetUnstarted()}}
 			runs = append(runs, &runRerun{lockedCommand: &lockedCommand{ctx: ctx, tx: tx, graphs: graphs, graph: g, leases: step.Leased[g.id]}, turn: turn})
 		}
 	}

@@ -154,6 +154,87 @@ func TestCorrectingADigestHalfWay(t *testing.T) {
 	}
 }
 
+func TestCorrectingADigestSparesTheUsersWhoWereGivenUp(t *testing.T) {
+	s := newDigestScene(t)
+	s.ok(s.c.PauseQueue(s.ctx, "mail"))
+	run := s.start(3)
+	s.until("the renders have finished", func() bool { return s.count(`SELECT count(*) FROM jobs WHERE name = 'render'`) == 0 })
+	s.ok(run.Cancel(s.ctx, "users/u0/send"))
+	s.ok(run.Cancel(s.ctx, "users/u1/send"))
+	s.ok(run.Skip(s.ctx, "users/u1/send", ""))
+	s.template.Store("good")
+	if done := s.operated(s.c.RerunJobs(s.ctx, heddle.JobFilter{Kind: "render"}, heddle.RerunJobsOptions{Unstarted: true})); done.Changed != 1 || done.PassedOver != 2 {
+		t.Errorf("the rerun has the result %+v, want 1 changed and 2 passed over", done)
+	}
+	s.ok(s.c.ResumeQueue(s.ctx, "mail"))
+	s.ends(run, heddle.Cancelled)
+	s.wantEmails("2=good")
+}
+
+func TestCorrectingStagesThatAreSeparateBatches(t *testing.T) {
+	s := newDigestScene(t)
+	s.ok(s.c.PauseQueue(s.ctx, "mail"))
+	var sends atomic.Int32
+	s.work(heddle.WorkerConfig{Queues: []string{"default", "mail"}}, func(w *heddle.Worker) {
+		s.render.Handle(w, func(context.Context, int) (string, error) { return "", nil })
+		s.send.Do(w, func(context.Context, int) error { sends.Add(1); return nil })
+	})
+	wf := heddle.NewWorkflow("stages")
+	renders, emails := wf.Batch("renders"), wf.Batch("emails")
+	emails.After(renders)
+	for user, queue := range []string{"default", "mail"} {
+		renders.Add(s.render.Job(user, heddle.JobOptions{Name: fmt.Sprint("u", user)}))
+		emails.Add(s.send.Job(user, heddle.JobOptions{Name: fmt.Sprint("u", user), Queue: queue}))
+	}
+	run := s.submit(wf)
+	s.until("only the second email is left", func() bool { return s.count(`SELECT count(*) FROM jobs WHERE route > 0`) == 1 })
+	for only, want := range []int64{0, 2} {
+		if done := s.operated(s.c.RerunJobs(s.ctx, heddle.JobFilter{Kind: "render"}, heddle.RerunJobsOptions{Unstarted: true, Only: only == 1})); done.Changed != want {
+			t.Errorf("the rerun has the result %+v, want %d changed", done, want)
+		}
+	}
+	s.ok(s.c.ResumeQueue(s.ctx, "mail"))
+	s.ends(run, heddle.Succeeded)
+	if sends.Load() != 2 {
+		t.Errorf("%d emails were sent, want 2", sends.Load())
+	}
+}
+
+func TestSkippingCancelledUsersLetsTheReportRun(t *testing.T) {
+	s := newDigestScene(t)
+	s.ok(s.c.PauseQueue(s.ctx, "default"))
+	run := s.start(3)
+	s.ok(run.Cancel(s.ctx, "users/u0/send"))
+	s.ok(run.Cancel(s.ctx, "users/u0/render"))
+	s.ok(run.Cancel(s.ctx, "users/u1/send"))
+	if done := s.operated(s.c.SkipJobs(s.ctx, heddle.JobFilter{WorkflowID: run.ID()})); done.Changed != 3 {
+		t.Errorf("the skip has the result %+v, want 3 changed", done)
+	}
+	s.ok(s.c.ResumeQueue(s.ctx, "default"))
+	s.ends(run, heddle.Succeeded)
+	s.wantEmails("2=bad")
+	if s.reports.Load() != 1 {
+		t.Errorf("the report has run %d times, want once", s.reports.Load())
+	}
+}
+
+func TestCorrectingAnEmailThatWaitsToRetry(t *testing.T) {
+	s := newDigestScene(t)
+	s.inSend = func(ctx context.Context, _ int) error {
+		if heddle.JobInfo(ctx).Attempt == 1 {
+			return heddle.RetryAfter(errors.New("the server is down"), time.Hour)
+		}
+		return nil
+	}
+	run := s.start(1)
+	s.until("the send waits", func() bool { return s.count(`SELECT count(*) FROM jobs WHERE name = 'send' AND attempt = 1`) == 1 })
+	s.template.Store("good")
+	s.operated(s.c.CancelJobs(s.ctx, heddle.JobFilter{Kind: "send"}))
+	s.operated(s.c.RerunJobs(s.ctx, heddle.JobFilter{Kind: "render"}, heddle.RerunJobsOptions{Only: true}))
+	s.ends(run, heddle.Succeeded)
+	s.wantEmails("0=good")
+}
+
 func TestARerunTakesBackReadyJobs(t *testing.T) {
 	s := newDigestScene(t)
 	s.ok(s.c.PauseQueue(s.ctx, "mail"))
