@@ -196,8 +196,7 @@ func (c *change) run(ctx context.Context, args []string) error {
 	return err
 }
 
-// isRetry reports whether the change is a retry or a rerun.
-func (c *change) isRetry() bool {
+func (c *change) restartsJobs() bool {
 	return c.action == heddlev1.Action_ACTION_RETRY || c.action == heddlev1.Action_ACTION_RETRY_FROM || c.action == heddlev1.Action_ACTION_RERUN
 }
 
@@ -337,7 +336,7 @@ func (c *change) selectionFor(f *heddlev1.JobFilter) *heddlev1.Selection {
 			f.States = states
 		}
 	}
-	return &heddlev1.Selection{Filter: f}
+	return &heddlev1.Selection{Filter: f, TaggedWorkflows: f.Tag != nil && c.removesWork()}
 }
 
 func (c *change) amountText(count *heddlev1.OperationServiceCountResponse) string {
@@ -350,12 +349,20 @@ func (c *change) amountText(count *heddlev1.OperationServiceCountResponse) strin
 	}
 	if count.GetTaggedWorkflows() > 0 {
 		text += ", including "
-		if !c.removesWork() {
+		if !c.removesWork() || c.isNarrowed() {
 			text += "jobs in "
 		}
 		text += howMany(count.GetTaggedWorkflows(), "workflow") + " with that " + c.termOfWorkflows()
 	}
 	return text
+}
+
+// isNarrowed reports whether the search has a condition other than a tag or a tenant.
+func (c *change) isNarrowed() bool {
+	return len(c.states) > 0 || slices.ContainsFunc(c.words, func(word string) bool {
+		field, _, _ := strings.Cut(strings.ToLower(word), ":")
+		return field != "tag" && field != "tenant"
+	})
 }
 
 // termOfWorkflows returns the search term by which workflows themselves have matched.
@@ -386,7 +393,7 @@ func (c *change) changeEachNamed(ctx context.Context, pl *changePlan) error {
 	responses := map[string]proto.Message{}
 	hasChanged := false
 	order := c.orderOfChanges(len(named), func(i int) string { return named[i].node.workflow })
-	if c.isRetry() && len(named) > 1 {
+	if c.restartsJobs() && len(named) > 1 {
 		c.sortByFireTimes(ctx, named, order)
 	}
 	// The cancellation of a key's holder would start a queued run, so those come first.
@@ -396,7 +403,7 @@ func (c *change) changeEachNamed(ctx context.Context, pl *changePlan) error {
 	for position, i := range order {
 		s := named[i]
 		answer, text, err := c.changeNamed(ctx, pl, s)
-		for hasChanged && c.isRetry() && c.awaitTurn(ctx, s, err) {
+		for hasChanged && c.restartsJobs() && c.awaitTurn(ctx, s, err) {
 			answer, text, err = c.changeNamed(ctx, pl, s)
 		}
 		hasChanged = hasChanged || err == nil
@@ -458,7 +465,7 @@ func (c *change) orderOfChanges(n int, runOf func(i int) string) []int {
 	for i := range order {
 		order[i] = i
 	}
-	if c.isRetry() {
+	if c.restartsJobs() {
 		slices.SortStableFunc(order, func(a, b int) int { return cmp.Compare(runOf(a), runOf(b)) })
 	}
 	return order
@@ -469,7 +476,7 @@ func (c *change) changeNamed(ctx context.Context, pl *changePlan, s snapshot) (p
 	plan := pl.enginePlanOf(s)
 	// The engine would accept some retries that its plan calls useless.
 	switch why := plan.GetRefused(); {
-	case why == "" || !c.isRetry():
+	case why == "" || !c.restartsJobs():
 	case plan.GetOmitted() == 0 || (!c.recommended && !c.skipInDoubt):
 		return nil, "", c.withCommandDespite(errors.New(why), plan.GetDespite(), s)
 	case c.recommended:

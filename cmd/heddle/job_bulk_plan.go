@@ -225,7 +225,7 @@ func (c *change) warnOfSideEffects(ctx context.Context, pl *changePlan) error {
 			return err
 		}
 		return c.sayNotesAndAsk(count, pl.isUnchecked)
-	case !c.force && !c.isRetry() && !c.affectsFollowers(pl):
+	case !c.force && !c.restartsJobs() && !c.affectsFollowers(pl):
 		return nil
 	}
 	plans, err := c.readEnginePlans(ctx, pl)
@@ -256,7 +256,7 @@ func (c *change) warnOfSideEffects(ctx context.Context, pl *changePlan) error {
 // An email that may have been delivered always needs confirmation, so a script must pass --yes.
 func (c *change) sayNotesAndAsk(count *heddlev1.OperationServiceCountResponse, needsQuestion bool) error {
 	// Even the complete plan of a cancellation would not ask.
-	isIncomplete := (count.GetMore() || count.GetIncomplete()) && (c.isRetry() || c.action == heddlev1.Action_ACTION_DISMISS)
+	isIncomplete := (count.GetMore() || count.GetIncomplete()) && (c.restartsJobs() || c.action == heddlev1.Action_ACTION_DISMISS)
 	asksInTerminal := (needsQuestion || isIncomplete || c.isDespiteOffered) && c.p.canAsk
 	asks := (asksInTerminal || count.GetInDoubt() > 0) && !c.yes
 	c.sayNotes(count, asks)

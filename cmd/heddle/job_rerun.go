@@ -27,8 +27,9 @@ func (p *program) rerunCommand() *cobra.Command {
 	r := &rerunChange{}
 	r.change = change{
 		p: p, action: heddlev1.Action_ACTION_RERUN, verb: "rerun", pastTense: "rerun",
-		allowedStates: append([]heddlev1.State{heddlev1.State_STATE_SUCCEEDED}, failedOrCancelled...),
+		defaultStates: append([]heddlev1.State{heddlev1.State_STATE_SUCCEEDED}, failedOrCancelled...),
 	}
+	r.allowedStates = append(slices.Clone(r.defaultStates), heddlev1.State_STATE_SKIPPED)
 	r.checkArgs, r.review, r.afterwards = r.checkWords, r.reviewPlan, r.followIfWaiting
 	r.buildRequest, r.sendRequest = r.rerunRequest, r.send
 	cmd := r.completeCommand(&cobra.Command{
@@ -49,8 +50,8 @@ rerun only a batch member that depends on other members, such as a subtotal.
 With --only, the rerun stays inside the job's own batch, or inside the batch that you name. Later
 work that has succeeded is listed as out of date, and does not run again.
 
-With --unstarted, a job is omitted if a dependent job in its own batch has had an attempt. Use it
-in a paused run, to replace the results that nothing has used yet.
+With --unstarted, a job is omitted if a dependent job in its own batch has had an attempt, or if
+either was cancelled. Use it in a paused run, to replace the results that nothing has used yet.
 
 If you select several runs of a schedule that does not allow overlap, they are repeated one at a
 time, oldest first. If you pass their IDs, keep the command running until the last run has started.`,

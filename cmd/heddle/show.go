@@ -108,6 +108,7 @@ func (p *program) showRun(cmd *cobra.Command, e *dial.Engine, id string, res *he
 		{"open", yesOrEmpty(w.GetOpen())},
 		{"unique", w.GetUnique()},
 		{"schedule", p.scheduleText(w)},
+		{"tenant", w.GetTenant()},
 		{"tags", strings.Join(w.GetTags(), ", ")},
 		{"created", p.timeText(w.GetCreatedAt())},
 		{"ended", p.timeText(w.GetFinishedAt())},

@@ -166,6 +166,7 @@ func workflowFromRow(r *db.Workflow, sum db.BatchSumsRow) *heddlev1.Workflow {
 		Nodes:      r.NextNode - 1,
 		Flow:       r.Flags&tables.FlagFlow != 0,
 		Tags:       tagsIn(r.Headers),
+		Tenant:     tables.TenantOf(r.Headers),
 		Members:    outcomeCounts(r.Total, r.Succeeded, r.Failed, r.Cancelled, r.Skipped),
 		Jobs: &heddlev1.Counts{
 			Total:     int64(r.Total) + sum.Total - sum.Batches,

@@ -32,6 +32,7 @@ func TestCancelAndDeleteByTag(t *testing.T) {
 		o.want(run("delete tag:ada --dry-run"), exitDone, "would delete 0 jobs", "Matching runs that have not finished are not deleted")
 		o.want(run("delete tag:ada --yes"), exitRefused, "the deletion is incomplete", ids[0], ids[1], ids[2])
 		o.want(run("cancel tag:ada --dry-run"), exitDone, "would cancel 3 jobs, including 2 workflows with that tag")
+		o.want(run("cancel tag:ada name:a --dry-run"), exitDone, "would cancel 1 job, including jobs in 1 workflow with that tag")
 		o.want(run("cancel tag:ada --yes --note erasure"), exitDone, "cancelled 4 jobs") // the empty workflow counts as one
 		for _, id := range ids[:3] {
 			c.Want(id, "", heddlev1.State_STATE_CANCELLED)
@@ -58,6 +59,14 @@ func TestCancelAndDeleteByTag(t *testing.T) {
 		o.want(run("delete tag:eve --yes"), exitRefused, "keep 1 matching job", id)
 		o.want(run("cancel "+id), exitDone)
 		o.want(run("delete tag:eve --yes"), exitDone, "deleted 2 jobs")
+	})
+
+	t.Run("a workflow's tenant is shown, and cancels it as a whole", func(t *testing.T) {
+		o.t = t
+		graph := Graph(Job("a", "fax"))
+		graph.Tenant = "t07"
+		o.want(run("show "+c.Put(graph)[0]), exitDone, "t07")
+		o.want(run("cancel tenant:t07 --dry-run"), exitDone, "would cancel 1 job, including 1 workflow with that tenant")
 	})
 
 	t.Run("other words still narrow the search, over several pages", func(t *testing.T) {

@@ -106,7 +106,7 @@ export function batchActions(t: GroupTarget): Action[] {
   const list: Action[] = [];
   if (canRetry(t)) list.push(...groupRetries(t));
   else if (t.isObsolete && ended(t.state)) list.push(runAnyway(t));
-  if (t.failed > 0 || t.state === "failed" || t.state === "cancelled") list.push(skip(t, t.isItem ? "item" : "batch"));
+  if (t.failed > 0 || t.state === "failed") list.push(skip(t, t.isItem ? "item" : "batch"));
   if (t.open && !ended(t.state)) list.push(seal(t));
   if (hasRun(t.state)) list.push(rerun(t));
   if (t.held || (t.state === "failed" && !t.isResolved)) list.push(giveUp(t));
@@ -318,7 +318,7 @@ function skip(t: Target, word: "job" | "item" | "batch"): Action {
   const [label, isJob] = [word === "batch" ? "Skip the failed items" : "Skip this item", word === "job"];
   const name = isJob ? t.label : `the failed jobs of ${t.label}`;
   const request = (despite: string[]) => ({ ...nodeAddress(t), skip: true, despite });
-  const effect = isJob ? "It counts as skipped, so the jobs that need its success" : "Its failed and cancelled jobs count as skipped, so the jobs that need their success";
+  const effect = isJob ? "It counts as skipped, so the jobs that need its success" : "Its failed jobs count as skipped, so the jobs that need their success";
   const action = actionWithQuestion({ label, effect: "Dependent jobs never start, and the run continues" }, {
     title: `Skip ${name}?`,
     text: `${effect} never start, and the rest of the run continues. "Count as succeeded" would run those jobs.`,

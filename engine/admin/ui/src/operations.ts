@@ -177,11 +177,13 @@ export async function extentOf(action: Bulk, selection: Selection, how: Counted 
   const countText = (n: number, word: string): string => amountOf(n, word, counted.more);
   const deletes = action === "ACTION_DELETE";
   const tagged = Number(counted.taggedWorkflows ?? 0);
+  const isNarrowed = Object.entries(selection.filter ?? {}).some(([field, value]) => value && !["tag", "tenant", "states"].includes(field));
+  const part = (deletes || action === "ACTION_CANCEL") && !isNarrowed ? "" : "jobs in ";
   return {
     jobs,
     tagged,
     notes: [
-      ...(tagged > 0 ? [`This includes ${countText(tagged, "workflow")} with that ${selection.filter?.tag ? "tag" : "tenant"}.`] : []),
+      ...(tagged > 0 ? [`This includes ${part}${countText(tagged, "workflow")} with that ${selection.filter?.tag ? "tag" : "tenant"}.`] : []),
       ...(counted.notes ?? []),
       ...startedNotes(counted.startedRuns),
     ],

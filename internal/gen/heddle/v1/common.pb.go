@@ -3050,8 +3050,8 @@ type Event struct {
 	// The event type:
 	//
 	// - Lifecycle events: "submitted", "attempt", "ended", "batch ended", "workflow ended".
-	// - Operator actions: "retry", "cancel", "force cancel", "dismiss", "give up", "pause", "resume", "run now",
-	//   "move", "append", "seal".
+	// - Operator actions: "retry", "rerun", "cancel", "force cancel", "dismiss", "skip", "give up", "pause", "resume",
+	//   "run now", "move", "append", "seal".
 	// - Wait events: "signal", "reject", "signal not taken" (another signal arrived first), "signal dropped" (a retry
 	//   discarded a buffered signal).
 	// - Flow events: "marked" (the engine set a compensation status), "dismiss mark", "waive undo", "replace answer".

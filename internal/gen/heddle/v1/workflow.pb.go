@@ -1149,7 +1149,9 @@ type Workflow struct {
 	// have not. For a standalone flow, see `standing` instead.
 	Stopping bool `protobuf:"varint,46,opt,name=stopping,proto3" json:"stopping,omitempty"`
 	// True if the run is unfinished, and waits for the repair of a failure; see NodeSpec.hold.
-	OnHold        bool `protobuf:"varint,47,opt,name=on_hold,json=onHold,proto3" json:"on_hold,omitempty"`
+	OnHold bool `protobuf:"varint,47,opt,name=on_hold,json=onHold,proto3" json:"on_hold,omitempty"`
+	// The workflow's own tenant, if it was submitted with one.
+	Tenant        string `protobuf:"bytes,48,opt,name=tenant,proto3" json:"tenant,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1476,6 +1478,13 @@ func (x *Workflow) GetOnHold() bool {
 		return x.OnHold
 	}
 	return false
+}
+
+func (x *Workflow) GetTenant() string {
+	if x != nil {
+		return x.Tenant
+	}
+	return ""
 }
 
 // OutOfDateCall is a batch whose flow still uses the result from before a repair.
@@ -4268,8 +4277,9 @@ type RerunRequest struct {
 	// If true, the rerun stays inside each job's own batch, or inside each batch that it names. Later work that has
 	// succeeded becomes out of date instead of running again, and unfinished later work behaves as after a retry.
 	Only bool `protobuf:"varint,8,opt,name=only,proto3" json:"only,omitempty"`
-	// If true, a job is omitted if a dependent job in its own batch, or a job that it added, has had an attempt. A batch is
-	// omitted if any of its jobs has.
+	// If true, a job is omitted if a dependent job in its own batch, or a job that it added, has had an attempt, or if
+	// one of them was cancelled. If nothing follows the job in that batch, later work counts instead, unless `only` is set. A
+	// batch is omitted if any of its jobs has had an attempt.
 	Unstarted     bool `protobuf:"varint,9,opt,name=unstarted,proto3" json:"unstarted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -6268,7 +6278,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
 	"first_node\x18\x01 \x01(\x05R\tfirstNode\x12\x14\n" +
 	"\x05nodes\x18\x02 \x01(\x05R\x05nodes\x12\x18\n" +
-	"\acreated\x18\x03 \x01(\bR\acreated\"\xe5\v\n" +
+	"\acreated\x18\x03 \x01(\bR\acreated\"\xfd\v\n" +
 	"\bWorkflow\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12&\n" +
@@ -6321,7 +6331,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"lastRepair\x12'\n" +
 	"\x0fmore_incomplete\x18- \x01(\bR\x0emoreIncomplete\x12\x1a\n" +
 	"\bstopping\x18. \x01(\bR\bstopping\x12\x17\n" +
-	"\aon_hold\x18/ \x01(\bR\x06onHold\"h\n" +
+	"\aon_hold\x18/ \x01(\bR\x06onHold\x12\x16\n" +
+	"\x06tenant\x180 \x01(\tR\x06tenant\"h\n" +
 	"\rOutOfDateCall\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +

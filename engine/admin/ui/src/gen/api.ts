@@ -673,8 +673,8 @@ export interface Event {
    * The event type:
    * 
    * - Lifecycle events: "submitted", "attempt", "ended", "batch ended", "workflow ended".
-   * - Operator actions: "retry", "cancel", "force cancel", "dismiss", "give up", "pause", "resume", "run now",
-   * "move", "append", "seal".
+   * - Operator actions: "retry", "rerun", "cancel", "force cancel", "dismiss", "skip", "give up", "pause", "resume",
+   * "run now", "move", "append", "seal".
    * - Wait events: "signal", "reject", "signal not taken" (another signal arrived first), "signal dropped" (a retry
    * discarded a buffered signal).
    * - Flow events: "marked" (the engine set a compensation status), "dismiss mark", "waive undo", "replace answer".
@@ -1859,6 +1859,8 @@ export interface Workflow {
   stopping?: boolean;
   /** True if the run is unfinished, and waits for the repair of a failure; see NodeSpec.hold. */
   onHold?: boolean;
+  /** The workflow's own tenant, if it was submitted with one. */
+  tenant?: string;
 }
 
 /** OutOfDateCall is a batch whose flow still uses the result from before a repair. */
@@ -2379,8 +2381,9 @@ export interface RerunRequest {
    */
   only?: boolean;
   /**
-   * If true, a job is omitted if a dependent job in its own batch, or a job that it added, has had an attempt. A batch is
-   * omitted if any of its jobs has.
+   * If true, a job is omitted if a dependent job in its own batch, or a job that it added, has had an attempt, or if
+   * one of them was cancelled. If nothing follows the job in that batch, later work counts instead, unless `only` is set. A
+   * batch is omitted if any of its jobs has had an attempt.
    */
   unstarted?: boolean;
 }
