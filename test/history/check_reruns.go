@@ -46,16 +46,25 @@ func (c *checker) possibleStarts(m move) []*node {
 func (c *checker) selectedStarts() []*node {
 	return slices.DeleteFunc(c.possibleStarts(c.move), func(n *node) bool {
 		hasState := n.before.outcome()&^heddle.Skipped != 0 && (c.filter.States == nil || slices.Contains(c.filter.States, n.before.state))
-		return c.isSearch() && (!hasState || n.isReplaced || c.unstarted && c.precedes(n, hasHadAttempt))
+		return c.isSearch() && (!hasState || n.isReplaced || c.unstarted && c.isSparedByUnstarted(n))
 	})
 }
 
-func hasHadAttempt(n *node) bool { return n.hasEverStarted }
+// isSparedByUnstarted reports whether a job, or one of its dependents, makes Unstarted omit it.
+func (c *checker) isSparedByUnstarted(job *node) bool {
+	isCancelled := func(n *node) bool { return n.isWork() && n.before.outcome() == heddle.Cancelled && !n.before.isStopped }
+	dependents := c.dependentsOf(job, job.outer)
+	if len(dependents)+len(job.additions) == 0 && !c.only {
+		dependents = c.dependentsOf(job, c.nodes[rootNumber])
+	}
+	return isCancelled(job) || slices.ContainsFunc(dependents, func(n *node) bool { return n.hasEverStarted || isCancelled(n) })
+}
 
-// precedes reports whether a matching node follows a job in its own batch, or was added by it or by such a node.
-func (c *checker) precedes(job *node, matches func(*node) bool) bool {
-	reached := c.reachOf(true, job)
-	return slices.ContainsFunc(c.nodes, func(n *node) bool { return n != job && n.isReachedBy(reached) && matches(n) })
+// dependentsOf returns the nodes that follow a job inside a batch, and those that the job or they have added.
+func (c *checker) dependentsOf(job, batch *node) []*node {
+	reached := c.downstreamWithin(batch, job.is)
+	reached[job] = true
+	return slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return n == job || !n.isReachedBy(reached) })
 }
 
 // isReachedBy reports whether a rerun repeats or replaces the node.
@@ -84,8 +93,17 @@ func (c *checker) readRerun() {
 
 // mayOmitStart reports whether a rerun need not begin at a node.
 func (c *checker) mayOmitStart(n *node) bool {
-	mayHaveHadAttempt := func(m *node) bool { return m.typ == typeFlow && m.isReleased || m.isDone() && m.isWork() }
-	return !n.before.isFinished() || !n.isReleased || n.mayBeInCancelledBatch() || c.unstarted && c.precedes(n, mayHaveHadAttempt)
+	if !n.before.isFinished() || !n.isReleased || n.mayBeInCancelledBatch() {
+		return true
+	}
+	maySpare := func(m *node) bool {
+		return m.hasEverStarted || m.typ == typeFlow && m.isReleased || m.isWork() && m.isDone() || m.before.outcome() == heddle.Cancelled
+	}
+	dependents := c.dependentsOf(n, n.item())
+	if !c.only && !slices.ContainsFunc(dependents, func(m *node) bool { return m.adder == nil }) {
+		dependents = c.dependentsOf(n, c.nodes[rootNumber])
+	}
+	return c.unstarted && (n.before.outcome() == heddle.Cancelled || slices.ContainsFunc(dependents, maySpare))
 }
 
 func (n *node) mayBeInCancelledBatch() bool {

@@ -60,7 +60,7 @@ func (c *checker) checkSkipRefusal(target *node) {
 			return isOpen && downstream[m.origin()] && (m.isCleanup || m.mayHandleFailure())
 		}
 		needsOwnPath := n.isWithin(isCleanup) || n.isWithin((*node).needsFailure) || n.mayHandleFailure() || n.isWithin((*node).mayBeInBranch)
-		return !n.before.needsRepair() || n.producer || n.before.outcome() == heddle.Cancelled && !n.isReleased || n.mayRefuseRepair() ||
+		return !n.before.needsRepair() || n.producer || n.mayRefuseRepair() ||
 			!c.names(n) && needsOwnPath || slices.ContainsFunc(c.nodes, mayBeOwed)
 	}
 	if len(jobs) > 0 && !slices.ContainsFunc(jobs, mayRefuse) {
