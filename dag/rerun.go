@@ -45,6 +45,7 @@ func (d *decider) applyRerun(e *Event) error {
 	d.resetFlows = d.resetFlows[:0]
 	d.markResetLater(e.WithReplaced)
 	affected := d.withoutMembersRestartedLater(d.nodesToRerun(starts, e.Only), starts)
+	d.leavesItems = d.leavesItems && !e.Unstarted
 	for _, node := range affected {
 		if err := d.checkCanRestart(node, "a rerun"); err != nil && !d.canTakeBack(node) {
 			return err

@@ -60,6 +60,7 @@ SELECT reached.source::int4 AS source, reached.node::int4 AS node, reached.has_r
 -- name: StartsOfKeptWork :many
 -- When the oldest work that each job keeps was started: a successful attempt, or a stored step. A flow also has its first
 -- call, unless that is large. Batches have no row. ready_at is the current time for a job that is due or running.
+-- A job that somebody skipped before any attempt keeps no work.
 -- started_at is computed from a worker's durations, so run_at bounds it. See internal/payload/failedstep for chr(21).
 SELECT r.node::int4 AS node, (CASE WHEN w.is_ready THEN now() END)::timestamptz AS ready_at,
        least(w.started_at, (SELECT min(s.stored_at - s.ran_us * interval '1 microsecond') FROM steps s
@@ -68,7 +69,7 @@ SELECT r.node::int4 AS node, (CASE WHEN w.is_ready THEN now() END)::timestamptz 
          WHERE c.workflow_id = @id AND c.node = r.node AND c.place = 0 AND octet_length(c.body) <= 8192 AND NOT w.is_dismissed)::bytea AS first_call
   FROM (SELECT unnest(@nodes::int4[]) AS node) r CROSS JOIN LATERAL (
     SELECT false AS is_ready, f.outcome = OutcomeSucceeded() AND f.started_at IS NULL AS is_dismissed,
-           CASE WHEN f.outcome = OutcomeSucceeded() OR f.flags & FlagSelfSkipped() <> 0 THEN greatest(f.run_at, coalesce(f.started_at, f.finished_at)) END AS started_at
+           CASE WHEN f.outcome = OutcomeSucceeded() OR f.flags & FlagSelfSkipped() <> 0 AND (f.started_at IS NOT NULL OR f.attempt > 0) THEN greatest(f.run_at, coalesce(f.started_at, f.finished_at)) END AS started_at
       FROM finished_jobs f WHERE f.workflow_id = @id AND f.node = r.node AND f.route > 0 AND coalesce(f.flags, 0) & FlagReplaced() = 0
     UNION ALL
     SELECT j.state = StateReleased() AND j.run_at <= now(), false, NULL FROM jobs j WHERE j.workflow_id = @id AND j.node = r.node
@@ -89,7 +90,7 @@ SELECT array_agg(m.batch)::int4[] AS batches, array_agg(m.started_at)::timestamp
             SELECT f.batch, greatest(f.run_at, coalesce(f.started_at, f.finished_at)) AS started_at FROM finished_jobs f
              WHERE f.workflow_id = @id AND f.node BETWEEN r.lo AND r.hi AND f.route > 0 AND coalesce(f.flags, 0) & FlagReplaced() = 0
                AND greatest(f.run_at, coalesce(f.started_at, f.finished_at)) < @started_before::timestamptz
-               AND (f.outcome + 0 = OutcomeSucceeded() OR f.flags & FlagSelfSkipped() <> 0)
+               AND (f.outcome + 0 = OutcomeSucceeded() OR f.flags & FlagSelfSkipped() <> 0 AND (f.started_at IS NOT NULL OR f.attempt > 0))
             UNION ALL
             SELECT f.batch, s.started_at
               FROM (SELECT i.node, min(i.stored_at - i.ran_us * interval '1 microsecond') AS started_at FROM steps i

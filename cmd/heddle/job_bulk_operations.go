@@ -121,7 +121,7 @@ func (c *change) reportOperations(all []*heddlev1.Operation, missingDespite []st
 	} else if changed == 0 && len(faults) == 0 && (c.move == nil || len(all) == 0) { // a move may also change an empty batch
 		text = fmt.Sprintf("no matching %s can be %s; nothing was changed", cmp.Or(c.noun, "job"), c.pastTense)
 		if c.skip {
-			text += "; to skip a job that has not failed, cancel it, and then skip it by its own path"
+			text += "; to skip a job that has not failed, cancel the job if it is unfinished, and then pass its own path"
 		}
 		defer c.p.sayIfTakenForKind(c.words)
 	}

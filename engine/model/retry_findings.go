@@ -149,7 +149,7 @@ func (f *RetryFindings) BranchNotes() []string {
 }
 
 func (f *RetryFindings) omittedStartedText() string {
-	return countOf(f.OmittedStarted, "job") + " whose dependent work has had an attempt, or whose item was cancelled"
+	return countOf(f.OmittedStarted, "job") + " whose dependent work has had an attempt or was cancelled"
 }
 
 // selectionNotes returns the sentences about which work is retried, and which is not.
@@ -165,7 +165,7 @@ func (f *RetryFindings) selectionNotes() (notes []string) {
 		notes = append(notes, note)
 	}
 	if f.OmittedStarted > 0 {
-		notes = append(notes, fmt.Sprintf("The rerun omits %s.", f.omittedStartedText()))
+		notes = append(notes, fmt.Sprintf("The rerun omits %s. Any unfinished jobs after them will use the old results.", f.omittedStartedText()))
 	}
 	if f.LeavesItems {
 		notes = append(notes, "To keep the rerun inside the item's own batch, so that the work after that batch is not repeated, add the only option (--only).")

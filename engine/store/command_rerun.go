@@ -30,7 +30,7 @@ func (cs Commands) Rerun(ctx context.Context, reign model.Reign, id uid.Workflow
 	if plan := cs.plan; err == nil && plan != nil {
 		findings = &plan.Retry
 		if plan.More {
-			findings.LeavesItems = !request.Only && request.Nodes[0] != dag.Root
+			findings.LeavesItems = !request.Only && !request.Unstarted && request.Nodes[0] != dag.Root
 			err = addAllEmailsInDoubt(ctx, db.New(cs.store.server.Read), plan, c.id)
 		}
 	}
@@ -91,7 +91,7 @@ func (cmd *lockedCommand) prepareRerun(request *model.Rerun) (starts []dag.ID, e
 	if changesArgs {
 		cmd.changeArgs(request.Args)
 	}
-	g.events = []dag.Event{{Kind: dag.Rerun, Node: starts[0], Members: starts[1:], Only: request.Only}}
+	g.events = []dag.Event{{Kind: dag.Rerun, Node: starts[0], Members: starts[1:], Only: request.Only, Unstarted: request.Unstarted}}
 	cmd.checkDecision = cmd.checkRerunConflicts
 	return starts, nil
 }

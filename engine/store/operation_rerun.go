@@ -61,7 +61,7 @@ func (s *Store) decideReruns(ctx context.Context, tx *pipelinedTx, graphs *graph
 		return err
 	}
 	for _, r := range runs {
-		r.takeSelection(op.Request.GetOnly(), refused[r.graph.id])
+		r.takeSelection(refused[r.graph.id])
 	}
 	refused, err = graphs.decide(ctx, tx, leasesOf)
 	if err != nil {
@@ -80,15 +80,16 @@ func (s *Store) decideReruns(ctx context.Context, tx *pipelinedTx, graphs *graph
 }
 
 // takeSelection replaces the event that has selected the starts with the one that reruns them.
-func (r *runRerun) takeSelection(only bool, refusal error) {
+func (r *runRerun) takeSelection(refusal error) {
 	g := r.graph
+	asked := g.events[0]
 	r.starts, r.omitted, g.events = g.decision.Selected, g.decision.Omitted, nil
 	g.forgetDecision()
 	if refusal != nil {
 		r.starts = r.turn.Nodes
 		r.refuse(refusal)
 	} else if len(r.starts) > 0 {
-		g.events = []dag.Event{{Kind: dag.Rerun, Node: r.starts[0], Members: r.starts[1:], Only: only}}
+		g.events = []dag.Event{{Kind: dag.Rerun, Node: r.starts[0], Members: r.starts[1:], Only: asked.Only, Unstarted: asked.Unstarted}}
 	}
 }
 

@@ -174,10 +174,15 @@ func TestCorrectingADigestSparesTheUsersWhoWereGivenUp(t *testing.T) {
 func TestCorrectingStagesThatAreSeparateBatches(t *testing.T) {
 	s := newDigestScene(t)
 	s.ok(s.c.PauseQueue(s.ctx, "mail"))
-	var sends atomic.Int32
 	s.work(heddle.WorkerConfig{Queues: []string{"default", "mail"}}, func(w *heddle.Worker) {
-		s.render.Handle(w, func(context.Context, int) (string, error) { return "", nil })
-		s.send.Do(w, func(context.Context, int) error { sends.Add(1); return nil })
+		s.render.Handle(w, func(context.Context, int) (string, error) { return s.template.Load().(string), nil })
+		s.send.Do(w, func(ctx context.Context, user int) error {
+			text, err := s.render.Result(ctx, fmt.Sprint("renders/u", user))
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.emails[user] = append(s.emails[user], text)
+			return err
+		})
 	})
 	wf := heddle.NewWorkflow("stages")
 	renders, emails := wf.Batch("renders"), wf.Batch("emails")
@@ -187,16 +192,48 @@ func TestCorrectingStagesThatAreSeparateBatches(t *testing.T) {
 		emails.Add(s.send.Job(user, heddle.JobOptions{Name: fmt.Sprint("u", user), Queue: queue}))
 	}
 	run := s.submit(wf)
-	s.until("only the second email is left", func() bool { return s.count(`SELECT count(*) FROM jobs WHERE route > 0`) == 1 })
-	for only, want := range []int64{0, 2} {
-		if done := s.operated(s.c.RerunJobs(s.ctx, heddle.JobFilter{Kind: "render"}, heddle.RerunJobsOptions{Unstarted: true, Only: only == 1})); done.Changed != want {
-			t.Errorf("the rerun has the result %+v, want %d changed", done, want)
-		}
+	awaitLastEmail := func() {
+		s.until("only the second email is left", func() bool { return s.count(`SELECT count(*) FROM jobs WHERE route > 0`) == 1 })
 	}
+	awaitLastEmail()
+	s.template.Store("good")
+	if done := s.operated(s.c.RerunJobs(s.ctx, heddle.JobFilter{Kind: "render"}, heddle.RerunJobsOptions{Unstarted: true})); done.Changed != 0 {
+		t.Errorf("the rerun has the result %+v, but would repeat the first email", done)
+	}
+	s.operated(s.c.RerunJobs(s.ctx, heddle.JobFilter{Kind: "render"}, heddle.RerunJobsOptions{Only: true}))
+	awaitLastEmail()
 	s.ok(s.c.ResumeQueue(s.ctx, "mail"))
 	s.ends(run, heddle.Succeeded)
-	if sends.Load() != 2 {
-		t.Errorf("%d emails were sent, want 2", sends.Load())
+	s.wantEmails("0=bad 1=good")
+}
+
+func TestAJobThatWasSkippedBeforeItStartedIsNotOutOfDate(t *testing.T) {
+	s := newDigestScene(t)
+	s.ok(s.c.PauseQueue(s.ctx, "default"))
+	s.work(heddle.WorkerConfig{Queues: []string{"default", "mail"}}, func(w *heddle.Worker) {
+		s.send.Do(w, func(context.Context, int) error { return nil })
+		s.render.Handle(w, func(ctx context.Context, _ int) (string, error) {
+			if heddle.JobInfo(ctx).Attempt == 1 {
+				return "", heddle.NoRetry(errors.New("the template is missing"))
+			}
+			return "", nil
+		})
+	})
+	wf := heddle.NewWorkflow("digest")
+	emails := wf.Batch("emails")
+	emails.After(wf.Add(s.render.Job(0)))
+	for user := range 2 {
+		emails.Add(s.send.Job(user, heddle.JobOptions{Name: fmt.Sprint("u", user)}))
+	}
+	run := s.submit(wf)
+	s.ok(run.Cancel(s.ctx, "emails/u0"))
+	s.ok(run.Skip(s.ctx, "emails/u0", ""))
+	s.ok(s.c.ResumeQueue(s.ctx, "default"))
+	s.ends(run, heddle.Failed)
+	must(run.Retry(s.ctx, heddle.RetryOptions{}))
+	s.ends(run, heddle.Succeeded)
+	if listed := must(run.Get(s.ctx)).OutOfDate; len(listed) > 0 {
+		t.Errorf("%v is out of date, although the only email has followed the retry", listed)
 	}
 }
 

@@ -474,7 +474,7 @@ SELECT array_agg(m.batch)::int4[] AS batches, array_agg(m.started_at)::timestamp
             SELECT f.batch, greatest(f.run_at, coalesce(f.started_at, f.finished_at)) AS started_at FROM finished_jobs f
              WHERE f.workflow_id = $3 AND f.node BETWEEN r.lo AND r.hi AND f.route > 0 AND coalesce(f.flags, 0) & 16 = 0
                AND greatest(f.run_at, coalesce(f.started_at, f.finished_at)) < $4::timestamptz
-               AND (f.outcome + 0 = 1 OR f.flags & 67108864 <> 0)
+               AND (f.outcome + 0 = 1 OR f.flags & 67108864 <> 0 AND (f.started_at IS NOT NULL OR f.attempt > 0))
             UNION ALL
             SELECT f.batch, s.started_at
               FROM (SELECT i.node, min(i.stored_at - i.ran_us * interval '1 microsecond') AS started_at FROM steps i
@@ -520,7 +520,7 @@ SELECT r.node::int4 AS node, (CASE WHEN w.is_ready THEN now() END)::timestamptz 
          WHERE c.workflow_id = $1 AND c.node = r.node AND c.place = 0 AND octet_length(c.body) <= 8192 AND NOT w.is_dismissed)::bytea AS first_call
   FROM (SELECT unnest($2::int4[]) AS node) r CROSS JOIN LATERAL (
     SELECT false AS is_ready, f.outcome = 1 AND f.started_at IS NULL AS is_dismissed,
-           CASE WHEN f.outcome = 1 OR f.flags & 67108864 <> 0 THEN greatest(f.run_at, coalesce(f.started_at, f.finished_at)) END AS started_at
+           CASE WHEN f.outcome = 1 OR f.flags & 67108864 <> 0 AND (f.started_at IS NOT NULL OR f.attempt > 0) THEN greatest(f.run_at, coalesce(f.started_at, f.finished_at)) END AS started_at
       FROM finished_jobs f WHERE f.workflow_id = $1 AND f.node = r.node AND f.route > 0 AND coalesce(f.flags, 0) & 16 = 0
     UNION ALL
     SELECT j.state = 1 AND j.run_at <= now(), false, NULL FROM jobs j WHERE j.workflow_id = $1 AND j.node = r.node
@@ -541,6 +541,7 @@ type StartsOfKeptWorkRow struct {
 
 // When the oldest work that each job keeps was started: a successful attempt, or a stored step. A flow also has its first
 // call, unless that is large. Batches have no row. ready_at is the current time for a job that is due or running.
+// A job that somebody skipped before any attempt keeps no work.
 // started_at is computed from a worker's durations, so run_at bounds it. See internal/payload/failedstep for chr(21).
 func (q *Queries) StartsOfKeptWork(ctx context.Context, arg StartsOfKeptWorkParams) ([]StartsOfKeptWorkRow, error) {
 	rows, err := q.db.Query(ctx, startsOfKeptWork, arg.ID, arg.Nodes)
