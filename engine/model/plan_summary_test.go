@@ -10,7 +10,7 @@ import (
 // onlyInDetails has the findings that have a note, but are neither an omission nor a risk of a retry or rerun.
 var onlyInDetails = strings.Fields(`
 	SkippedAfterSuccess KeepsKeys RestartsFlowBatches HasStoredRows FromCalls
-	SpentBranches StoppingJobs FinishingFirst PartlyFinishingFirst AlreadyOutOfDate`)
+	SpentBranches StoppingJobs FinishingFirst PartlyFinishingFirst AlreadyOutOfDate LeavesItems`)
 
 // ofOtherCommands has the findings of commands without a summary.
 var ofOtherCommands = strings.Fields(`
