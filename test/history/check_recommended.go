@@ -78,7 +78,7 @@ func (n *node) needsFailure() bool {
 	met := 0
 	for i, parent := range n.parents {
 		outcome := heddle.Succeeded
-		if parent.needsFailure() {
+		if parent.isWithin(func(m *node) bool { return !m.contains(n) && m.needsFailure() }) {
 			outcome = heddle.Skipped
 		}
 		if n.edges[i].on&outcome != 0 {
