@@ -120,11 +120,18 @@ func TestJobsAddedAfterARepairAlwaysWait(t *testing.T) {
 	}
 }
 
+func TestARetriedAdditionOfAChainFinishesFirst(t *testing.T) {
+	p := played(t, "s U(u v<u)<s:f", "s- u+ v>")
+	p.ids["restore"] = dag.ID(len(p.sim.Nodes()))
+	p.addJobs(t, "v", 1)
+	p.playOn(t, "v+ restore- r:wf [s=Q,restore=R] restore+ [s=R]")
+}
+
 func (p *flowCase) addJobs(t *testing.T, adder string, count int) {
 	t.Helper()
 	jobs := make([]dag.Node, count)
 	for i := range jobs {
-		jobs[i].ID = dag.ID(len(p.sim.Nodes()) + i)
+		jobs[i].ID, jobs[i].Batch = dag.ID(len(p.sim.Nodes())+i), p.sim.Node(p.id(adder)).Batch
 	}
 	if _, err := p.sim.Apply(dag.AddedBy(p.sim.Node(p.id(adder)), false, jobs, nil)); err != nil {
 		t.Fatal(err)
