@@ -57,7 +57,7 @@ If you select several runs of a schedule that does not allow overlap, they are r
 time, oldest first. If you pass their IDs, keep the command running until the last run has started.`,
 		Example: `heddle rerun 01a28975-77c2/customers/42/send --only
 heddle rerun 01a28975-d9e4 --args '{"file": "fixed.csv"}' --wait
-heddle rerun workflow:01a28975-77c2 kind:render --unstarted`,
+heddle rerun workflow:01a28975-77c2 name:render --unstarted`,
 		SuggestFor: []string{"redo", "clear", "repeat"},
 	})
 	flags := cmd.Flags()

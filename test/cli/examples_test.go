@@ -36,6 +36,14 @@ func held(c *Client) string {
 	return id
 }
 
+// failedCampaign has a failed email, a customer whose email fails too, and a render whose report never starts.
+func failedCampaign() *heddlev1.Submission {
+	return Graph(
+		Job("welcome", "bad"), Job("render", "good"), Job("report", "good", After("welcome"), After("render")),
+		Batch("customers"), in("customers", Batch("42")), in("customers/42", Job("send", "bad")),
+	)
+}
+
 func inAnHour(c *Client) string {
 	job := Lone("good", "", nil)
 	job.GetJob().RunAt = timestamppb.New(time.Now().Add(time.Hour))
@@ -55,7 +63,7 @@ func exampleWork(t *testing.T, c *Client, address string) func(example string) s
 	}
 	work := map[string]func() string{
 		"01a28975-d9e4":             func() string { return ended(Lone("good", "", nil)) },
-		"01a28975-77c2":             func() string { return ended(Graph(Job("welcome", "bad"), Job("report", "good", After("welcome")))) },
+		"01a28975-77c2":             func() string { return ended(failedCampaign()) },
 		"01a28975-0b31":             func() string { return c.Put(inQueue("bulk", Graph(Job("welcome", "good"))))[0] },
 		"01a28975-5e08":             func() string { return inAnHour(c) },
 		"01a28975-3a9f":             func() string { return held(c) },

@@ -123,7 +123,10 @@ var waysToOutcome = map[string]wayToOutcome{
 const noResult = "no result"
 
 // eventsWithoutOwnWay give a job no outcome, or only as the late effect of an event in waysToOutcome. Drop removes what a retry adds again.
-var eventsWithoutOwnWay = []string{"Seal", "Append", "Arrive", "Step", "Drop", "Call", "Filled", "Use", "Park", "Wake", "ResetStep", "StopRepairs", "Attach", "EndTrial", "StopAwaiting"}
+var eventsWithoutOwnWay = []string{
+	"Seal", "Append", "Arrive", "Step", "Drop", "Call", "Filled", "Use", "Park", "Wake", "ResetStep", "StopRepairs", "Attach", "EndTrial", "StopAwaiting",
+	"SelectReruns", "SelectFailures",
+}
 
 // outcomeReaders has the readers of results, by the method of Kind. Those that run inside the night's own handlers have noted what they got.
 var outcomeReaders = map[string]func(s *outcomeScene) any{
