@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// TakeBackLimit is the largest batch or addition in which a rerun takes back independent jobs, since one transaction
+// WaitingResetLimit is the largest batch or addition in which a rerun resets independent waiting jobs, since one transaction
 // loads all of it. Beyond that, any job that is under way refuses the rerun.
-const TakeBackLimit = 200_000
+const WaitingResetLimit = 200_000
 
 // The values of the argument newKeys.
 const (
@@ -47,7 +47,7 @@ func (d *decider) applyRerun(e *Event) error {
 	affected := d.withoutMembersRestartedLater(d.nodesToRerun(starts, e.Only), starts)
 	d.leavesItems = d.leavesItems && !e.Unstarted
 	for _, node := range affected {
-		if err := d.checkCanRestart(node, "a rerun"); err != nil && !d.canTakeBack(node) {
+		if err := d.checkCanRestart(node, "a rerun"); err != nil && !d.canResetWaiting(node) {
 			return err
 		}
 	}
@@ -72,8 +72,8 @@ func (d *decider) applyRerun(e *Event) error {
 	return nil
 }
 
-// canTakeBack reports whether a rerun may let a released job wait for its dependencies again.
-func (d *decider) canTakeBack(node nodeIndex) bool {
+// canResetWaiting reports whether a rerun may let a released job wait for its dependencies again.
+func (d *decider) canResetWaiting(node nodeIndex) bool {
 	return d.nodes[node].isUnderWay() && !d.hadAttempt(node)
 }
 
@@ -81,7 +81,7 @@ func (d *decider) canTakeBack(node nodeIndex) bool {
 // If one is running, the rerun is refused without them.
 func (d *decider) mayTakeBackMembers(batch nodeIndex) bool {
 	n := &d.nodes[batch]
-	hasWaitingMembers := n.Released && n.openMembers() > 0 && n.Total <= TakeBackLimit
+	hasWaitingMembers := n.Released && n.openMembers() > 0 && n.Total <= WaitingResetLimit
 	if !d.isRerun || !hasWaitingMembers || d.hasMark(batch, markResetsLater) || n.PendingReset.Exists() {
 		return false
 	}
@@ -121,15 +121,15 @@ func (d *decider) withoutMembersRestartedLater(affected, starts []nodeIndex) []n
 }
 
 // replacedByRerun returns the nodes that a rerun drops, or a refusal if one of them is under way and cannot be
-// taken back. A job that an earlier command has replaced may finish its attempt. If the event lists only some of the
-// nodes, one job that is under way stands for others.
+// reset. A job that an earlier command has replaced may finish its attempt. If the event lists only some of the
+// nodes, one job that is under way represents the others.
 func (d *decider) replacedByRerun(e *Event) (replaced []nodeIndex, err error) {
 	for _, id := range e.Replaced {
 		node, loaded := d.require(id)
 		if !loaded {
 			continue
 		}
-		if n := &d.nodes[node]; n.isUnderWay() && (len(e.WithReplaced) > 0 || !(n.Replaced || d.canTakeBack(node))) {
+		if n := &d.nodes[node]; n.isUnderWay() && (len(e.WithReplaced) > 0 || !(n.Replaced || d.canResetWaiting(node))) {
 			return nil, refused("%s has not finished, and the rerun would add a duplicate of it; wait for it to finish, or cancel it", label(n))
 		}
 		replaced = append(replaced, node)

@@ -12,7 +12,7 @@ import (
 // ErrDependentStarted is why SelectReruns omits a node with Event.Unstarted. It wraps ErrRefused.
 var ErrDependentStarted = fmt.Errorf("%w: a job that depends on it has had an attempt, or the item was given up", ErrRefused)
 
-// itemOf returns the batch that stands for the item of a node: the batch directly around a job, or else the node itself.
+// itemOf returns the batch that represents the item of a node: the batch directly around a job, or else the node itself.
 func itemOf(n *Node) ID {
 	if n.IsBatch {
 		return n.ID

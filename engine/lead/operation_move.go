@@ -67,7 +67,7 @@ func (o operations) beginMove(ctx context.Context, req *heddlev1.OperationServic
 	if err != nil {
 		return err
 	}
-	if batch.HasFlowCalls { // the ID stands for a whole flow
+	if batch.HasFlowCalls { // the ID names a whole flow
 		run, err = l.store.LastRun(ctx, run)
 		if err != nil {
 			return err

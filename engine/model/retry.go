@@ -55,7 +55,7 @@ type Dismissal struct {
 	// Result may be nil.
 	Result  []byte
 	Despite Despite
-	// Skip makes the job count as skipped instead of succeeded. Node may then be a batch, which stands for its failed jobs.
+	// Skip makes the job count as skipped instead of succeeded. Node may then be a batch, which selects its failed jobs.
 	Skip bool
 }
 

@@ -141,7 +141,7 @@ func (g *graph) findReplacedNodes(ctx context.Context, tx *pipelinedTx) error {
 	})
 	err := tx.send(ctx)
 	isRunning := slices.ContainsFunc(g.leases, func(l fsm.Lease) bool { return found.ranges.has(dag.ID(l.Job.Node)) })
-	if g.isRerun() && hasJobUnderWay && !isRunning && found.ranges.size() <= dag.TakeBackLimit { // the rules must see each waiting job
+	if g.isRerun() && hasJobUnderWay && !isRunning && found.ranges.size() <= dag.WaitingResetLimit { // the rules must see each waiting job
 		found.listed, found.unmarked = found.ranges.ids(), nil
 	}
 	found.listed = slices.Compact(slices.Sorted(slices.Values(found.listed)))

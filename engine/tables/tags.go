@@ -84,7 +84,7 @@ func TagHash(tag []byte, ofWorkflow bool) int64 {
 	return int64(binary.BigEndian.Uint64(sum[:]))
 }
 
-// TenantHash returns what stands in the table tags for the workflows of a tenant.
+// TenantHash returns the hash under which the tags table lists the workflows of a tenant.
 func TenantHash(tenant string) int64 {
 	sum := sha256.Sum256([]byte(tenant))
 	return int64(binary.BigEndian.Uint64(sum[24:]))

@@ -202,7 +202,7 @@ func (v *Views) pageOfWholeWorkflows(ctx context.Context, op *RunningOperation) 
 // addWholeWorkflow adds a workflow to the page of a cancel or a delete.
 func (v *Views) addWholeWorkflow(ctx context.Context, op *RunningOperation, page *model.OperationPage, id uid.Workflow) error {
 	action := op.Request.GetAction()
-	if action == heddlev1.Action_ACTION_DELETE { // any node stands for its whole run, and the root always exists
+	if action == heddlev1.Action_ACTION_DELETE { // any node selects its whole run, and the root always exists
 		page.Jobs = append(page.Jobs, model.OperationJob{ID: uid.Job{Workflow: id}})
 		return nil
 	}

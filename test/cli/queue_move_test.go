@@ -18,8 +18,8 @@ func TestQueueMove(t *testing.T) {
 	}
 	wait := &heddlev1.NodeSpec{Name: "paid", Node: &heddlev1.NodeSpec_Wait{Wait: &heddlev1.WaitSpec{Signal: "paid"}}}
 	id := c.Put(Graph(
-		Batch("mails"), in("mails", Job("a", "mail")), in("mails", Batch("late")), in("mails/late", Job("b", "mail")),
-		Job("report", "mail", After("mails")), wait,
+		Batch("emails"), in("emails", Job("a", "mail")), in("emails", Batch("late")), in("emails/late", Job("b", "mail")),
+		Job("report", "mail", After("emails")), wait,
 	))[0]
 	places := func(wanted string) {
 		t.Helper()
@@ -39,8 +39,8 @@ func TestQueueMove(t *testing.T) {
 	want("queue move "+id+" --priority 1", exitUsage, "Move 3 jobs?", "add --yes")
 	want("queue move "+id+" --priority 1 --dry-run", exitDone, "would move 3 jobs", "it is a wait")
 	places("default:2 default:2 default:2")
-	want("queue move "+id+"/mails --priority 1 --yes", exitDone, "moved 2 jobs", "added later inherit priority 1")
-	want("queue move "+id+"/report "+id+"/mails/a --priority 3", exitDone, "moved 2 jobs")
+	want("queue move "+id+"/emails --priority 1 --yes", exitDone, "moved 2 jobs", "added later inherit priority 1")
+	want("queue move "+id+"/report "+id+"/emails/a --priority 3", exitDone, "moved 2 jobs")
 	want("queue move "+id+"/report --priority 3", exitDone, "moved 0 jobs", "already has")
 	places("default:3 default:1 default:3")
 

@@ -101,7 +101,7 @@ var twiceRepairCases = []twiceCase{
 		wf.Add(a.job("load", thrice)).After(check)
 		wf.Add(a.job("alert", thrice)).After(check.On(heddle.Skipped))
 	}, "load", "check"), "succeeded, refused, succeeded, ok, succeeded | check#1/3 alert#1/3 check#2/4 load#1/3"},
-	{"a rerun takes back a job that has had no attempt", func(s stage, a *actor) []string {
+	{"a rerun resets a job that has had no attempt", func(s stage, a *actor) []string {
 		wf := heddle.NewWorkflow(a.kind.Name())
 		wf.Add(a.job("later", heddle.JobOptions{Delay: time.Hour})).After(wf.Add(a.job("first", thrice)))
 		run := s.put(wf)
