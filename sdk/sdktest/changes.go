@@ -28,7 +28,7 @@ func (r *Run) isDelayed(id dag.ID) bool {
 // hadAttempt is dag.Region.HadAttempt.
 func (r *Run) hadAttempt(id dag.ID) bool {
 	j := r.jobs[id]
-	return j.attempt > 0 || j.cutOff || j.hasStoredStep()
+	return j.attempt > 0 || j.cutOff || j.endedEarly || j.hasStoredStep()
 }
 
 // release queues a job that may now run. Its time limits count from when it is due.

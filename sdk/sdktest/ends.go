@@ -16,7 +16,7 @@ func (r *Run) unfinished(id dag.ID, end attempt.End) {
 	j.err, j.interrupted = end.Error, r.sim.Node(id).Cancelled
 	j.mayHaveSent = j.mayHaveSent || saysMayHaveBeenDelivered(end.Error, end.Codes.List()...)
 	if r.sim.Node(id).Cancelled || end.Ending == heddlev1.Ending_ENDING_CANCELLED {
-		j.codes = end.Codes
+		j.codes, j.endedEarly = end.Codes, true
 		r.end(id, dag.Cancelled)
 		return
 	}

@@ -96,6 +96,7 @@ type job struct {
 	since       time.Time
 	cutOff      bool // an attempt was lost or has timed out; a flow forgets that when it gets further
 	interrupted bool // a cancel has come during its last attempt
+	endedEarly  bool // some attempt has ended as cancelled, which attempt does not count
 	declined    bool // its last attempt has left it to newer code
 	mayHaveSent bool // an attempt may have delivered an email
 	audit       []auditEntry

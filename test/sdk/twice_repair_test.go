@@ -109,6 +109,17 @@ var twiceRepairCases = []twiceCase{
 		run.cancel()
 		return append(seen, run.end(""))
 	}, "succeeded, ok, succeeded, cancelled | first#1/3 first#2/4"},
+	{"a cancelled attempt refuses a rerun while its retry waits", func(s stage, a *actor) []string {
+		s.limit(heddle.Limit{Match: a.resource(), Rate: 1, Per: time.Hour})
+		wf := heddle.NewWorkflow(a.kind.Name())
+		wf.Add(a.job("send", heddle.JobOptions{Uses: []string{a.resource()}}, "quit")).After(wf.Add(a.job("render", thrice)))
+		run := s.put(wf)
+		run.end("")
+		run.retry("send")
+		refusal := run.rerun("render")
+		run.cancel()
+		return []string{refusal, run.end("")}
+	}, "refused, cancelled | render#1/3 send#1/10"},
 	{"a rerun of one item leaves the work after its batch alone", func(s stage, a *actor) []string {
 		wf := heddle.NewWorkflow(a.kind.Name())
 		item := wf.Batch("item")
