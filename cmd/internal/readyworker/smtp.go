@@ -34,7 +34,7 @@ func mailFlags(fs *flag.FlagSet, c *sdkmail.Config) {
 	fs.StringVar(&c.From, "smtp-from", "", "sender `address` for emails that do not set one")
 	fs.StringVar(&c.BounceTo, "smtp-bounce-to", "", "bounce `address` for emails that do not set one (default: the sender)")
 	fs.StringVar(&c.CAFile, "smtp-ca", "", "`file` with the CA certificate that signed the mail server's certificate; default: the system's CAs")
-	fs.IntVar(&c.Connections, "smtp-connections", 0, "maximum number of concurrent connections to the mail server (default: the value of --slots)")
+	fs.IntVar(&c.Connections, "smtp-connections", 0, "maximum number of concurrent connections to the mail server (default: the value of --slots if that is set, or else 32)")
 	fs.IntVar(&c.MailsPerConnection, "smtp-mails-per-connection", 100, "maximum number of emails to send over one connection")
 	fs.DurationVar(&c.StopWait, "smtp-stop-wait", 10*time.Second, "extra time after --stop-wait to wait for the mail server's response to a fully transmitted email")
 }
@@ -58,7 +58,7 @@ var flagNames = strings.NewReplacer(
 )
 
 // newMailer returns the mailer for the flags, or nil if they name no mail server.
-func newMailer(c sdkmail.Config, slots int) (*sdkmail.Mailer, error) {
+func newMailer(c sdkmail.Config) (*sdkmail.Mailer, error) {
 	if c.Addr == "" {
 		return nil, nil
 	}
@@ -69,7 +69,6 @@ func newMailer(c sdkmail.Config, slots int) (*sdkmail.Mailer, error) {
 	if c.StopWait < 0 {
 		errs = append(errs, fmt.Errorf("--smtp-stop-wait: %v is negative", c.StopWait))
 	}
-	c.Connections = cmp.Or(c.Connections, max(slots, 1))
 	c.StopWait = cmp.Or(c.StopWait, -1) // no time at all
 	email.RenameSettings(&c, flagNames)
 	email.KeepAddresses(&c)

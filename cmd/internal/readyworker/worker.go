@@ -3,6 +3,7 @@
 package readyworker
 
 import (
+	"cmp"
 	"bytes"
 	"context"
 	"encoding/json"
@@ -127,7 +128,7 @@ func (cmd Command) parse() (config, error) {
 	ca := fs.String("tls-ca", "", "`file` with the CA certificate that signed the engine's certificate; default: the system's CAs")
 	codecKeys := fs.String("codec-keys", "", "`file` with the keys that encrypt arguments and results")
 	fs.StringVar(&c.name, "name", "", "display name of this worker (default: host name and process ID)")
-	fs.IntVar(&c.slots, "slots", 32, "how many jobs to run at once, 1 to 10000")
+	fs.IntVar(&c.slots, "slots", 32, "how many jobs to run at once, 1 to 10000; the default is doubled with --smtp-addr, unless --allow-exec is set")
 	fs.DurationVar(&c.stopWait, "stop-wait", 15*time.Second, "how long running jobs may continue after a shutdown signal")
 	fs.IntVar(&c.maxBody, "max-body", 1<<20, "maximum result size in `bytes`; longer results are truncated. Set this if the engine's --max-body is smaller")
 	mailFlags(fs, &c.mail)
@@ -207,7 +208,12 @@ func (cmd Command) parse() (config, error) {
 		c.maxBody = MaxBytesToEncrypt(c.maxBody)
 	}
 	var err, mailErr error
-	c.mailer, mailErr = newMailer(c.mail, c.slots)
+	c.mail.Connections = cmp.Or(c.mail.Connections, max(c.slots, 1))
+	c.mailer, mailErr = newMailer(c.mail)
+	// With spare slots, an email is waiting while the last one is reported. Programs are exempt, since each has its own memory.
+	if c.mailer != nil && len(c.programs) == 0 && !isSet(fs, "slots") {
+		c.slots *= 2
+	}
 	c.signers, err = parseSigners(*secrets)
 	if err != nil {
 		faults = append(faults, fmt.Errorf("--http-signing-secret: %w", err))
@@ -216,6 +222,12 @@ func (cmd Command) parse() (config, error) {
 		faults = append(faults, fmt.Errorf("--stop-wait: %v is negative", c.stopWait))
 	}
 	return c, errors.Join(append(faults, mailErr)...)
+}
+
+// isSet reports whether the command line or the environment has set a flag.
+func isSet(fs *flag.FlagSet, name string) (found bool) {
+	fs.Visit(func(f *flag.Flag) { found = found || f.Name == name })
+	return found
 }
 
 // Run serves jobs until ctx ends, and then stops as --stop-wait says. It ignores signals.

@@ -46,6 +46,28 @@ func run(ctx context.Context, args []string, env func(string) string, stdout, st
 	return Command{Name: "worker", Args: args, Env: env, Stdout: stdout, Stderr: stderr}.Run(ctx)
 }
 
+func TestAMailWorkerHasMoreSlotsThanConnections(t *testing.T) {
+	const server = "--smtp-addr=127.0.0.1:25"
+	for _, c := range []struct {
+		args               []string
+		slotsVariable      string
+		slots, connections int
+	}{
+		{args: nil, slots: 32, connections: 32},
+		{args: []string{server}, slots: 64, connections: 32},
+		{args: []string{server, "--smtp-connections=4"}, slots: 64, connections: 4},
+		{args: []string{server, "--slots=32"}, slots: 32, connections: 32},
+		{args: []string{server}, slotsVariable: "7", slots: 7, connections: 7},
+		{args: []string{server, "--allow-exec=test=" + os.Args[0]}, slots: 32, connections: 32},
+	} {
+		env := map[string]string{"HEDDLE_SLOTS": c.slotsVariable}
+		got, err := parse(c.args, func(name string) string { return env[name] }, io.Discard, io.Discard)
+		if err != nil || got.slots != c.slots || got.mail.Connections != c.connections {
+			t.Errorf("%q, %v: %d slots, %d connections, %v; want %d and %d", c.args, env, got.slots, got.mail.Connections, err, c.slots, c.connections)
+		}
+	}
+}
+
 func TestFlags(t *testing.T) {
 	env := map[string]string{"HEDDLE_QUEUES": "a, b", "HEDDLE_SLOTS": "7", "HEDDLE_ENGINE": "http://x"}
 	var out, errs bytes.Buffer
