@@ -224,6 +224,17 @@ func TestRoundsMeetOtherEvents(t *testing.T) {
 			f.flush(f.item(model.EndSucceeded, model.Round{}))
 			f.due(1)
 		},
+		"an outdated report with the answer of a step cuts the flow off": func(t *testing.T, f *playedFlow) {
+			f.store(oneCall())
+			f.park(roundOf(t, 0, endedStep(1, "pay", "1")), mail)
+			f.due(1)
+			f.has(`SELECT count(*) FROM jobs WHERE flags < 0`, 1) // FlagCutOff is the sign bit
+		},
+		"a stored report with the answer of a step does not": func(t *testing.T, f *playedFlow) {
+			f.park(roundOf(t, 0, endedStep(0, "pay", "1")), mail)
+			f.has(parkedFlows, 1)
+			f.has(`SELECT count(*) FROM jobs WHERE flags < 0`, 0)
+		},
 		"a report is sent twice": func(t *testing.T, f *playedFlow) {
 			f.park(oneChild(), &heddlev1.Awaited{Places: []int32{0}})
 			if !f.park(oneChild(), &heddlev1.Awaited{Places: []int32{0}}).Stale {

@@ -259,23 +259,43 @@ func TestTheAnswerOfAStepSurvivesWhatFollows(t *testing.T) {
 	}
 }
 
-func TestTheAnswerOfAStepSurvivesMiddlewareThatFailsTheSuccess(t *testing.T) {
-	d, rounds := newDeployment(t), 0
+// failFirstRound lets middleware fail the first round after its function has run. It returns the number of rounds.
+func (d *deployment) failFirstRound() (rounds *int) {
+	rounds = new(int)
 	d.ReplayLikeAWorker()
 	d.UseHooks(heddle.ClientConfig{}, heddle.WorkerConfig{Middleware: []func(heddle.HandlerFunc) heddle.HandlerFunc{func(next heddle.HandlerFunc) heddle.HandlerFunc {
 		return func(ctx context.Context, args []byte) ([]byte, error) {
 			result, err := next(ctx, args)
-			rounds++
-			if rounds == 1 {
+			*rounds++
+			if *rounds == 1 {
 				return nil, errors.New("the audit log is down")
 			}
 			return result, err
 		}
 	}}})
+	return rounds
+}
+
+func TestTheAnswerOfAStepSurvivesMiddlewareThatFailsTheSuccess(t *testing.T) {
+	d := newDeployment(t)
+	rounds := d.failFirstRound()
 	d.lines("pay")
 	d.Advance(time.Hour)
 	d.hasEnded(heddle.Succeeded, "", "pay")
-	if rounds != 2 {
-		t.Errorf("%d rounds, want 2", rounds)
+	if *rounds != 2 {
+		t.Errorf("%d rounds, want 2", *rounds)
 	}
+}
+
+func TestTheAnswerOfAStepSurvivesMiddlewareThatFailsAReceive(t *testing.T) {
+	d := newDeployment(t)
+	d.failFirstRound()
+	d.deploy(func(f *heddle.Flow, _ int) error {
+		err := d.step(f, "pay")
+		withdrawal.Receive(f)
+		return err
+	})
+	d.Advance(time.Hour)
+	d.withdraw(1)
+	d.hasEnded(heddle.Succeeded, "", "pay")
 }

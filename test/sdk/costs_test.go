@@ -246,7 +246,16 @@ func costedWorkloads(p *place) []costedWorkload {
 	steps := heddle.NewFlowKind[int, int]("costs.steps")
 	echo := heddle.NewFlowKind[int, int]("costs.echo").Versioned()
 	row := heddle.NewFlowKind[int, int]("costs.row").Versioned()
+	listen := heddle.NewFlowKind[int, int]("costs.listen").Versioned()
 	started, mayEnd := make(chan struct{}, 1), make(chan struct{}, 1)
+	passGate := func(ctx context.Context) error {
+		started <- struct{}{}
+		select {
+		case <-mayEnd:
+		case <-ctx.Done():
+		}
+		return nil
+	}
 	runSteps := func(f *heddle.Flow, n int) (int, error) {
 		for range n {
 			if err := heddle.DoStep(f, "step", func(context.Context) error { return nil }); err != nil {
@@ -262,14 +271,7 @@ func costedWorkloads(p *place) []costedWorkload {
 			}
 			return n, err
 		})
-		gated.Handle(w, func(ctx context.Context, n int) (int, error) {
-			started <- struct{}{}
-			select {
-			case <-mayEnd:
-			case <-ctx.Done():
-			}
-			return n, nil
-		})
+		gated.Handle(w, func(ctx context.Context, n int) (int, error) { return n, passGate(ctx) })
 		steps.Handle(w, runSteps)
 		echo.Handle(w, func(f *heddle.Flow, _ int) (int, error) {
 			for {
@@ -282,6 +284,14 @@ func costedWorkloads(p *place) []costedWorkload {
 				n, err = gated.Run(f, i)
 			}
 			return n, err
+		})
+		listen.Handle(w, func(f *heddle.Flow, messages int) (int, error) {
+			err := heddle.DoStep(f, "step", passGate)
+			for i := 0; i < messages && err == nil; i++ {
+				item.Receive(f)
+				err = heddle.DoStep(f, "step", passGate)
+			}
+			return messages, err
 		})
 	})
 
@@ -312,13 +322,16 @@ func costedWorkloads(p *place) []costedWorkload {
 		mayEnd <- struct{}{}
 		await.Receive(p.t, "the next job", started)
 	}
-	beginRow := func(work func() heddle.Work) func() {
+	beginRow := func(messages int, work func() heddle.Work) func() {
 		return func() {
 			if endCurrent != nil {
 				endCurrent()
 			}
 			current = p.submit(work())
 			await.Receive(p.t, "the first job", started)
+			for range messages {
+				p.ok(item.Post(p.ctx, current, "tea"))
+			}
 			nextJob()
 			endCurrent = func() {
 				mayEnd <- struct{}{}
@@ -346,8 +359,9 @@ func costedWorkloads(p *place) []costedWorkload {
 		{name: "graph4", jobs: 1, run: toEnd(func() heddle.Work { return inARow(job, 4) })},
 		{name: "batch", jobs: jobsInBatch, run: toEnd(sideBySide)},
 		{name: "reply", jobs: 1, begin: beginEcho, run: postAndWait},
-		{name: "chain", jobs: 1, begin: beginRow(func() heddle.Work { return inARow(gated, 3) }), run: nextJob},
-		{name: "row", jobs: 1, begin: beginRow(func() heddle.Work { return row.Job(3) }), run: nextJob},
+		{name: "chain", jobs: 1, begin: beginRow(0, func() heddle.Work { return inARow(gated, 3) }), run: nextJob},
+		{name: "row", jobs: 1, begin: beginRow(0, func() heddle.Work { return row.Job(3) }), run: nextJob},
+		{name: "receive", jobs: 1, begin: beginRow(2, func() heddle.Work { return listen.Job(2) }), run: nextJob},
 	}
 }
 

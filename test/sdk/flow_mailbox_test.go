@@ -341,6 +341,21 @@ func TestOperatorsMoveUnreadMessages(t *testing.T) {
 			s.serve(func(f *heddle.Flow, _ int) (int, error) { return 0, s.do(f, item.Receive(f)) })
 			s.endsWith(run, heddle.Succeeded, "b")
 		},
+		"a step does not run again if the message after it is dropped": func(s *scene) {
+			run := s.submit(s.flow.Job(0))
+			s.ok(errors.Join(item.Post(s.ctx, run, "a"), item.Post(s.ctx, run, "b"), item.Post(s.ctx, run, "c")))
+			second := int64(s.count(`SELECT number FROM messages WHERE workflow_id = $1 ORDER BY number OFFSET 1 LIMIT 1`, run.ID()))
+			s.serve(func(f *heddle.Flow, _ int) (int, error) {
+				value := item.Receive(f)
+				err := try(f, "drop", func(context.Context) error {
+					s.note(value)
+					return errorOf(s.drop(run, "", second))
+				})
+				s.take(f)
+				return 0, err
+			})
+			s.endsWith(run, heddle.Succeeded, "a c")
+		},
 		"another signal wakes the flow": func(s *scene) {
 			run := s.start(func(f *heddle.Flow) error { s.take(f); s.take(f); return nil })
 			s.ok(errors.Join(misspelt.Post(s.ctx, run, "a"), misspelt.Post(s.ctx, run, "b")))

@@ -3,6 +3,7 @@ package attempt
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -37,8 +38,8 @@ type RoundResult struct {
 	Err    error // what the handler of the flow has returned
 	// CutOff is true if a step may have had its effect, but its answer is not stored.
 	CutOff bool
-	// CarriesAnswer is true if the function has succeeded, and Round has only the answer of its last step. A failure that
-	// replaces the success has to store that too, or the step would run again.
+	// CarriesAnswer is true if the function has succeeded or waits, and Round has the answer of its last step. A failure that
+	// replaces the report has to store that too, or the step would run again: see OnlyAnswer.
 	CarriesAnswer bool
 	// HasUnreadFailure is true if the function has succeeded without reading a call that has failed.
 	HasUnreadFailure bool
@@ -46,6 +47,16 @@ type RoundResult struct {
 	PlacesToResume []int32
 	// Undos is how many undo functions the function has registered. It is nil if a cancel would not end the flow where it fails.
 	Undos *int32
+}
+
+// OnlyAnswer returns what a failure stores in place of a report that carries an answer. It omits the report's
+// wait, which may be what the engine has refused.
+func OnlyAnswer(round *heddlev1.Round) *heddlev1.Round {
+	if round.GetAwaited() == nil {
+		return round
+	}
+	isWait := func(c *heddlev1.Call) bool { return c.GetType() != heddlev1.CallType_CALL_TYPE_STEP }
+	return &heddlev1.Round{Writes: round.GetWrites(), Stopping: round.GetStopping(), Calls: slices.DeleteFunc(slices.Clone(round.GetCalls()), isWait)}
 }
 
 // EndOf turns the output of a handler into an end, as Classify does. For a flow, it also returns what the report stores of
@@ -74,7 +85,7 @@ func (a *Attempt) EndOf(output *Output, cause error) (End, *heddlev1.Round) {
 		if end.Ending == heddlev1.Ending_ENDING_CANCELLED { // with a round, that would end the flow
 			end.Ending = heddlev1.Ending_ENDING_FAILED
 		}
-		return end, round.Round
+		return end, OnlyAnswer(round.Round)
 	case round.Parked:
 		output.Result = nil
 		return End{Ending: heddlev1.Ending_ENDING_PARKED}, round.Round

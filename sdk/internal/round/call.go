@@ -138,7 +138,7 @@ type CallKey struct {
 // which then counts as reached. That is nil if the call is new. If the stored call does not fit, the flow is stuck.
 func (r *Round) findCall(key CallKey) (name string, stored *Call) {
 	r.checkCaller()
-	if key.Type != heddlev1.CallType_CALL_TYPE_STEP {
+	if !r.callCanCarryAnswer(key.Type) {
 		r.exitIf(r.storeHeldAnswer())
 	}
 	name = r.fullName(key)

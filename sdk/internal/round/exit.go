@@ -22,7 +22,7 @@ type exit struct {
 	newCall string
 	// functionStays is true if only the round has ended, and the function is blocked in park.
 	functionStays bool
-	// carriesAnswer is true if round has the answer of a step that was held back, and no other call.
+	// carriesAnswer is true if round has the answer of a step that was held back, and no other call but a wait.
 	carriesAnswer bool
 	// hasUnreadFailure is true if the function has succeeded without reading a call that has failed.
 	hasUnreadFailure bool

@@ -7,7 +7,8 @@ import (
 )
 
 // A flow stores each step before it begins. To make that cost no more commits, it holds back the answer of a step, and stores it
-// with the beginning of the next step, or with the report of its success. Before anything else, it stores the answer by itself.
+// with the beginning of the next step, or with the report of its success. One Receive may come in between, and if that has to wait,
+// its report has the answer. Before anything else, the flow stores the answer by itself.
 // So no effect ever depends on an answer that could be lost, and a fault of the code cannot make the step run again.
 
 // storeOrHoldAnswer takes the answer of a step that has just ended. It returns nil if the round may go on.
@@ -47,6 +48,25 @@ func (r *Round) addHeldAnswer(request *heddlev1.Round) *heddlev1.Round {
 		request.Calls = append(slices.DeleteFunc(slices.Clone(held.GetCalls()), changedSince), request.Calls...)
 	}
 	return held
+}
+
+// callCanCarryAnswer reports whether an answer may stay held back when the function begins a call of a type.
+func (r *Round) callCanCarryAnswer(t heddlev1.CallType) bool {
+	isFirstReceive := t == heddlev1.CallType_CALL_TYPE_RECEIVE && len(r.pending.calls) == 0
+	return t == heddlev1.CallType_CALL_TYPE_STEP || isFirstReceive
+}
+
+// storeAnswerUnlessWaitCarriesIt comes before a wait parks the flow. If the report has other values, a codec
+// could fail on one of them, and lose the answer too. It returns nil if the round may go on.
+func (r *Round) storeAnswerUnlessWaitCarriesIt() *exit {
+	if r.heldAnswer.Load() == nil {
+		return nil
+	}
+	onlyWaits := len(r.pending.calls) <= 1 && len(r.pending.replies) == 0
+	if onlyWaits && !r.tagsChanged() && !r.stateChanged() {
+		return nil
+	}
+	return r.storeHeldAnswer()
 }
 
 // reportCanCarryAnswer reports whether the report of a success would store an answer that is held back, and nothing else.

@@ -245,6 +245,7 @@ func (r *Round) beginAttempt(ctx context.Context, a *attempt.Attempt, engine att
 	r.engine = engine
 	r.loadPath = sync.OnceValues(func() (*string, error) { return engine.Path(ctx) })
 	r.hasRunStep = false
+	r.stepNotStored = false // a function is resumed only if its last report was stored
 	r.paused = false
 
 	r.state = state

@@ -128,6 +128,20 @@ func TestSteps(t *testing.T) {
 		"a step whose answer cannot be stored is cut off": {
 			{code: do(stepThat("a", meanwhile(func(e *fakeEngine) { e.writeErr = errNo })), step("b")), want: "write; run a; cut off; stuck: cannot store the calls of the flow: no"},
 		},
+		"a Receive that waits carries the answer": {
+			{code: repeat(3, do(step("a"), receive("go"))), want: "write; run a; cut off; park for signal go"},
+			{after: posted("go", "x"), want: "write; run a; cut off; park for signal go"},
+			{after: all(posted("go", "y"), posted("go", "z")), want: "write; run a; write; return A x A y A z"},
+		},
+		"the answer, a message and the next step share a write": {
+			{after: posted("go", "x"), code: do(step("a"), receive("go"), step("b"), child("c")), want: "write; run a; write; run b; write; start c; park for c"},
+		},
+		"a Receive does not carry the answer together with other values": {
+			{code: do(step("a"), publish(1), receive("go")), want: "write; run a; write; publish 1; park for signal go"},
+		},
+		"the answer is stored before a second Receive": {
+			{after: posted("go", "x"), code: do(step("a"), receive("go"), receive("go")), want: "write; run a; write; park for signal go"},
+		},
 		"an outdated round runs no step": {
 			{after: atNextWrite(writtenByOther), code: do(start("a"), step("b")), want: "next round at once"},
 		},

@@ -239,6 +239,7 @@ func (r *Round) endWaitOrPark(c *Call, events []Event, keys []string, timer int)
 			c.Winner = keys[0]
 			return
 		}
+		r.exitIf(r.storeAnswerUnlessWaitCarriesIt())
 		r.park(r.parkedExit(race.openCalls, race.openSignals, c.GetDueUs()))
 		return
 	}

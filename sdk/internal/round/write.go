@@ -173,11 +173,14 @@ func (r *Round) write() *exit {
 	}
 	held := r.addHeldAnswer(out)
 	end := r.send(out)
-	if end != nil && end.kind == exitFailed && r.ctx.Err() == nil {
-		r.heldAnswer.Store(held) // the engine may have refused only the rest
+	mayBeForTheRest := end != nil && (end.kind == exitFailed || slices.ContainsFunc(out.GetCalls(), receivesMessage))
+	if mayBeForTheRest && r.stepNotStored && r.ctx.Err() == nil {
+		r.heldAnswer.Store(held) // the engine may have refused only the rest, such as a message that somebody has dropped
 	}
 	return end
 }
+
+func receivesMessage(c *heddlev1.Call) bool { return c.GetMessage() != 0 }
 
 // send is the second half of write.
 func (r *Round) send(out *heddlev1.Round) *exit {
@@ -262,7 +265,7 @@ func (r *Round) parkedExit(calls []*Call, signals []string, untilUs int64) *exit
 			awaited.Nodes = append(awaited.Nodes, c.GetNode())
 		}
 	}
-	end := r.attachPending(&exit{kind: exitParked})
+	end := r.attachPending(&exit{kind: exitParked, carriesAnswer: r.heldAnswer.Load() != nil})
 	if end.kind == exitParked {
 		end.round.Awaited = awaited
 	}

@@ -322,7 +322,7 @@ func (w *worker) replaceRefusedReport(j *job, why error) []*job {
 			r.Undos = j.RoundResult.Undos
 		}
 		if j.RoundResult != nil && j.RoundResult.CarriesAnswer {
-			r.Round = old.GetRound()
+			r.Round = attempt.OnlyAnswer(old.GetRound())
 		}
 	case succeeded && len(old.GetResult()) > 0 && !resultIsLost:
 		w.log.Warn("job succeeded, but the engine refused its result", "workflow", j.WorkflowID(), "node", old.GetNode(), "kind", j.Lease.GetKind(), "error", text)
