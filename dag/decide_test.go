@@ -149,7 +149,7 @@ func TestRefusalsNameNodes(t *testing.T) {
 		{"B(m)", "m+", dag.Event{Kind: dag.Retry, Node: 0}, "nothing in the workflow failed", dag.ErrRefused},
 		{"a b<a:f", "a-", dag.Event{Kind: dag.Retry, Node: 1, Downstream: true}, "job 2 has not finished", dag.ErrRefused},
 		{"B(m)", "m-", dag.Event{Kind: dag.Dismiss, Node: 1}, "batch 1 is not a job", dag.ErrInvalid},
-		{"a", "", dag.Event{Kind: dag.GiveUp, Node: 1}, "job 1 lacks the Hold option", dag.ErrRefused},
+		{"a", "", dag.Event{Kind: dag.GiveUp, Node: 1}, "job 1 has not failed", dag.ErrRefused},
 		{"a", "", dag.Event{Kind: dag.Seal, Node: 1}, "job 1 is not a batch", dag.ErrInvalid},
 		{"a", "", dag.Event{Kind: dag.Append, Node: 1}, "job 1 is not a batch", dag.ErrInvalid},
 		{"B(m)", "c:wf", dag.Event{Kind: dag.Append, Node: 1}, "batch 1 is cancelled", dag.ErrRefused},

@@ -48,3 +48,19 @@ SELECT a.id, a.workflow_id, COALESCE(a.node, 0)::int4 AS node, a.at, a.action, C
         OR a.workflow_id = '00000000-0000-0000-0000-000000000000' AND a.action IN ('delete', 'delete marked flow') AND starts_with(a.note, (@run::uuid)::text))
    AND (a.at, a.id) < (@at::timestamptz, @id::int8)
  ORDER BY a.at DESC, a.id DESC LIMIT @max_rows;
+
+-- name: AddRepairAudits :exec
+-- Like AddAudits, for one run. The zero ID stands for a request without an ID.
+INSERT INTO audit (workflow_id, node, action, note, author, request_id)
+SELECT @id::uuid, unnest(@nodes::int4[]), @action::text, nullif(@note::text, ''), nullif(@author::text, ''),
+       nullif(@request_id::uuid, '00000000-0000-0000-0000-000000000000');
+
+-- name: RequestHasTakenEffect :one
+SELECT EXISTS (SELECT FROM audit a WHERE a.request_id = @request_id::uuid);
+
+-- name: AddAuditOnce :exec
+-- Like AddAudit, unless the node already has the same entry.
+INSERT INTO audit (workflow_id, node, action, note, author)
+SELECT @id::uuid, @node::int4, @action::text, @note::text, @author::text
+ WHERE NOT EXISTS (SELECT FROM audit a
+                    WHERE a.workflow_id = @id::uuid AND a.action = @action::text AND a.node = @node::int4 AND a.note = @note::text AND a.author = @author::text);

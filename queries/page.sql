@@ -132,9 +132,11 @@ SELECT b.node, b.finished_at, b.outcome, COALESCE(b.name, '')::text AS name
  ORDER BY b.finished_at DESC, b.node DESC LIMIT @max_rows;
 
 -- name: AuditEvents :many
+-- It omits decisions, since the signal or rejection that each one causes is an event already.
 SELECT a.id, COALESCE(a.node, 0)::int4 AS node, a.at, a.action, COALESCE(a.note, '')::text AS note, COALESCE(a.author, '')::text AS author
   FROM audit a
  WHERE a.workflow_id = @workflow_id AND (@one_node::int4 = -1 OR COALESCE(a.node, 0) = @one_node::int4) AND (a.at, a.id) < (@at::timestamptz, @id::int8)
+   AND a.action NOT IN ('decide', 'decide by link')
  ORDER BY a.at DESC, a.id DESC LIMIT @max_rows;
 
 -- name: JobActions :many

@@ -175,7 +175,7 @@ var contents = map[string]string{
 	"bearings.held_at": "", "bearings.hold_cause": "", "bearings.hold_data_at": "", "bearings.hold_timeline": "",
 	"bearings.complete_timeline": "", "bearings.database_oid": "",
 	"operations.refused_runs": "", "operations.refusal_causes": "", "messages.typed": "",
-	"schedule_fires.covered_from": "", "schedules.gaps": "", "removed_schedules.gaps": "",
+	"schedule_fires.covered_from": "", "schedules.gaps": "", "removed_schedules.gaps": "", "append_keys.added_at": "",
 	"retention_settings": "retention settings, which the previous release needs as flags on every engine",
 }
 
@@ -257,7 +257,7 @@ var obstacles = map[int]obstacle{
 		// and not the option skip of action 3, whose encoding is 80 01 01.
 		query: `SELECT id AS workflow_id FROM operations, substr(request, get_byte(request || '\x0000', 1) + 4, 1) action
 			WHERE finished_at IS NULL AND (action > '\x08' OR action = '\x03' AND position('\x800101'::bytea IN request) > 0)`,
-		what:   "bulk moves, reruns or skips are unfinished, and the previous release would take them for retries or dismissals",
+		what:   "bulk moves, reruns, skips or give-ups are unfinished, and the previous release would take them for retries or dismissals",
 		remedy: `start an engine of this release, and let them finish or run "heddle operation stop"`,
 	},
 	typedValuesVersion: {

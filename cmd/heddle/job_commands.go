@@ -60,6 +60,9 @@ func (p *program) cancelCommand() *cobra.Command {
 		if err != nil {
 			return nil, "", err
 		}
+		if why := res.Msg.GetTooLate(); why != "" && res.Msg.GetStoppingFlows() == 0 {
+			return res.Msg, "nothing was cancelled: " + why, nil
+		}
 		return res.Msg, p.cancelText(ctx, c.e, s, res.Msg), nil
 	}
 	c.review = func(_ context.Context, pl *changePlan) error {
@@ -301,7 +304,11 @@ The admin page calls this "Resolve".`,
 		}
 		req := &heddlev1.GiveUpRequest{WorkflowId: s.node.workflow, Node: number, Note: note}
 		p.say(giveUpNotes(ctx, e, req)...)
-		return describeResponse(e.Workflows.GiveUp(ctx, connect.NewRequest(req)))("given up; work that depends on its success is skipped, and the failure is no longer listed as a problem")
+		res, err := e.Workflows.GiveUp(ctx, connect.NewRequest(req))
+		if err == nil && len(res.Msg.GetNotes()) > 0 {
+			return res.Msg, "given up. " + strings.Join(res.Msg.GetNotes(), " "), nil
+		}
+		return describeResponse(res, err)("given up; work that depends on its success is skipped, and the failure is no longer listed as a problem")
 	})
 	cmd.Flags().StringVar(&note, "note", "", "`reason` to record with the change")
 	return cmd

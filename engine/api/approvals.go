@@ -5,12 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 
 	"connectrpc.com/connect"
 
-	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
@@ -49,6 +49,7 @@ func (s *approvalService) Decide(ctx context.Context, req *connect.Request[heddl
 		return nil, err
 	}
 	decision := req.Msg.GetDecision()
+	entry := &model.DecisionAudit{Action: auditedChanges[heddlev1connect.ApprovalServiceDecideProcedure].action, Author: access.From(ctx).Name}
 	if by := decision.GetBy(); by != "" {
 		if err := wire.RequiredText("decision.by", by); err != nil {
 			return nil, err
@@ -57,7 +58,7 @@ func (s *approvalService) Decide(ctx context.Context, req *connect.Request[heddl
 		caller.Name = nameOnBehalfOf(ctx, by)
 		ctx = access.With(ctx, caller)
 	}
-	result, err := s.storeDecision(ctx, uid.Job{Workflow: id, Node: int32(node)}, decision, nil)
+	result, err := s.storeDecision(ctx, uid.Job{Workflow: id, Node: int32(node)}, decision, nil, entry)
 	return respond(&heddlev1.ApprovalServiceDecideResponse{State: result.State, Error: result.Error, NotTaken: result.NotTaken}, err)
 }
 
@@ -114,29 +115,39 @@ func (s *approvalService) Answer(ctx context.Context, req *connect.Request[heddl
 		return nil, wire.Invalid("decision.by", "%q: the approval link already identifies the approver; omit this field", req.Msg.GetDecision().GetBy())
 	}
 	ctx = access.With(ctx, access.Caller{Name: madeFor, Role: access.Operator})
-	result, err := s.storeDecision(ctx, job, req.Msg.GetDecision(), linkHash)
-	if err == nil || ctx.Err() != nil {
-		auditNode(ctx, job.Workflow, dag.ID(job.Node))
-		auditChange(ctx, req.Msg, job.Workflow)
+	entry := &model.DecisionAudit{Action: auditedChanges[heddlev1connect.ApprovalServiceAnswerProcedure].action, Author: linkHolder}
+	result, err := s.storeDecision(ctx, job, req.Msg.GetDecision(), linkHash, entry)
+	res := &heddlev1.ApprovalServiceAnswerResponse{State: result.State, Error: withoutTokenName(result.Error), NotTaken: result.NotTaken}
+	if err == nil {
+		logDecisionByLink(ctx, req.Msg, res, job)
+	} else if ctx.Err() != nil {
+		logDecisionByLink(ctx, req.Msg, nil, job)
 	}
-	return respond(&heddlev1.ApprovalServiceAnswerResponse{State: result.State, Error: withoutTokenName(result.Error), NotTaken: result.NotTaken}, err)
+	return respond(res, err)
 }
 
 // storeDecision checks a decision, and ends the approval with it in the name of the caller in ctx.
-// linkHash is nil unless the decision came through a link.
-func (s *approvalService) storeDecision(ctx context.Context, job uid.Job, decision *heddlev1.Decision, linkHash []byte) (model.Signalled, error) {
+// linkHash is nil unless the decision came through a link. entry has the action and the author for the audit.
+func (s *approvalService) storeDecision(ctx context.Context, job uid.Job, decision *heddlev1.Decision, linkHash []byte, entry *model.DecisionAudit) (model.Signalled, error) {
 	if err := errors.Join(wire.Note("decision.reject", decision.GetReject()), wire.Note("decision.note", decision.GetNote())); err != nil {
 		return model.Signalled{}, err
 	}
-	if decision.GetReject() != "" {
-		if decision.GetNote() != "" || decision.GetValuesJson() != "" {
-			return model.Signalled{}, wire.Invalid("decision.reject", "cannot be combined with a note or values, which apply only when approving; set only one of them")
-		}
-		return s.commander.Signal(ctx, job, model.Signal{Reject: decision.GetReject(), Link: linkHash})
+	isRejection := decision.GetReject() != ""
+	if isRejection && (decision.GetNote() != "" || decision.GetValuesJson() != "") {
+		return model.Signalled{}, wire.Invalid("decision.reject", "cannot be combined with a note or values, which apply only when approving; set only one of them")
 	}
 	_, question, err := s.readApproval(ctx, job)
 	if err != nil {
 		return model.Signalled{}, err
+	}
+	entry.Answer, entry.Remark = "yes", decision.GetNote()
+	entry.Subject = strconv.Quote(question.GetTitle())
+	if approver := access.From(ctx).Name; approver != entry.Author {
+		entry.Subject += ", by " + approver
+	}
+	if isRejection {
+		entry.Answer, entry.Remark = "no", decision.GetReject()
+		return s.commander.Signal(ctx, job, model.Signal{Reject: decision.GetReject(), Link: linkHash, Audit: entry})
 	}
 	approved := approval.Decision{By: access.From(ctx).Name, At: time.Now().UTC().Truncate(time.Millisecond), Note: decision.GetNote()}
 	approved.Values, err = approval.Values(question, decision.GetValuesJson())
@@ -147,7 +158,7 @@ func (s *approvalService) storeDecision(ctx context.Context, job uid.Job, decisi
 	if err != nil {
 		return model.Signalled{}, err
 	}
-	return s.commander.Signal(ctx, job, model.Signal{Value: value, Decided: true, Link: linkHash})
+	return s.commander.Signal(ctx, job, model.Signal{Value: value, Decided: true, Link: linkHash, Audit: entry})
 }
 
 // readApproval returns the node of an approval and its question. It refuses any other node.

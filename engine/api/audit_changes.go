@@ -54,8 +54,8 @@ var auditedChanges = map[string]auditedChange{
 	rpc.WorkflowServicePauseProcedure:        {audit.Change, "pause", byCommand},
 	rpc.WorkflowServiceResumeProcedure:       {audit.Change, "resume", byCommand},
 	rpc.WorkflowServiceDeleteProcedure:       {audit.Change, "delete", byCommand},
-	rpc.ApprovalServiceDecideProcedure:       {audit.Change, "decide", byAPI},
-	rpc.ApprovalServiceAnswerProcedure:       {audit.Change, "decide by link", byAPI},
+	rpc.ApprovalServiceDecideProcedure:       {audit.Change, "decide", byCommand},
+	rpc.ApprovalServiceAnswerProcedure:       {audit.Change, "decide by link", byCommand},
 	rpc.ClusterServiceRemoveProcedure:        {audit.Change, "remove member", byCommand},
 	rpc.ClusterServiceTransferProcedure:      {audit.Change, "transfer", byCommand},
 	rpc.ClusterServiceAdoptProcedure:         {audit.Change, "adopt", byCommand},
@@ -159,15 +159,33 @@ func (c *auditedCall) recordCommand(request, response proto.Message) {
 	if started, ok := response.(*heddlev1.OperationServiceStartResponse); ok {
 		act.Note += " " + started.GetOperation().GetId()
 	}
-	if response == nil {
-		act.Note = strings.TrimSpace(act.Note + " " + audit.InDoubt)
-	}
+	act.Note = withOutcome(act.Note, response)
 	runs := appendRun(nil, runNamedBy(request))
 	if change.storedBy == byCommand {
 		c.recorder.LogChange(act, c.detailsOf(request), runs...)
 		return
 	}
 	c.recorder.RecordChange(act, c.detailsOf(request), runs...)
+}
+
+// withOutcome marks the note of a change that has not had the requested effect, or may not have. response is nil if that is unknown.
+func withOutcome(note string, response proto.Message) string {
+	mark := ""
+	switch res := response.(type) {
+	case nil:
+		mark = audit.InDoubt
+	case interface{ GetTooLate() string }:
+		return audit.WithTooLate(note, res.GetTooLate())
+	case interface{ GetNotTaken() bool }:
+		if res.GetNotTaken() {
+			mark = audit.Ignored
+		}
+	case interface{ GetDuplicate() bool }:
+		if res.GetDuplicate() {
+			mark = audit.Ignored
+		}
+	}
+	return strings.TrimSpace(note + " " + mark)
 }
 
 func isDryRun(request proto.Message) bool {
@@ -193,13 +211,19 @@ func auditChange(ctx context.Context, request proto.Message, run uid.Workflow) {
 	change := auditedChanges[call.request.URL.Path]
 	act := call.act(change.entryType, change.action)
 	act.Note = subjectOf(request)
-	if permissionFor(call.request.URL.Path).public { // whoever has a link must not fill the audit by repeating the call
-		act.Author = linkHolder
-		act.Address = ""
-		call.recorder.RecordChangeOnce(act, call.node)
+	call.recorder.RecordChange(act, call.detailsOf(request), run)
+}
+
+// logDecisionByLink logs a decision only once, since whoever has a link could otherwise fill the log. response is as for withOutcome.
+func logDecisionByLink(ctx context.Context, request, response proto.Message, approval uid.Job) {
+	call := auditedCallOf(ctx)
+	if call == nil {
 		return
 	}
-	call.recorder.RecordChange(act, call.detailsOf(request), run)
+	call.changeRecorded = true
+	change := auditedChanges[rpc.ApprovalServiceAnswerProcedure]
+	act := audit.Act{Type: change.entryType, Action: change.action, Author: linkHolder, Note: withOutcome(subjectOf(request), response)}
+	call.recorder.LogChangeOnce(act, approval)
 }
 
 // AuditedChanges returns the action of each method that changes something, by its path. Tests use it to check that each

@@ -192,8 +192,7 @@ type Append struct {
 
 // Commands are the commands of a Commander that can be dry runs.
 type Commands interface {
-	// Cancel returns the runs that start next, because they are queued behind the unique key of the cancelled one.
-	Cancel(ctx context.Context, id uid.Workflow, node dag.ID, force bool) (model.QueuedRuns, error)
+	Cancel(ctx context.Context, id uid.Workflow, node dag.ID, force bool) (model.Cancelled, error)
 	// Retry runs failed or cancelled work again. The request must have at least one node.
 	Retry(ctx context.Context, id uid.Workflow, retry model.Retry) (model.Repaired, error)
 	// Rerun repeats nodes with the work that follows them.

@@ -300,8 +300,8 @@ func (f *fake) AppendPart(_ context.Context, part *model.Part, _ *LeaseRef) erro
 
 func (f *fake) AwaitUpdates(context.Context, uid.Workflow) error { return nil }
 
-func (f *fake) Cancel(ctx context.Context, _ uid.Workflow, node dag.ID, force bool) (model.QueuedRuns, error) {
-	return model.QueuedRuns{}, f.ask(command{"cancel", node, force, access.Note(ctx)})
+func (f *fake) Cancel(ctx context.Context, _ uid.Workflow, node dag.ID, force bool) (model.Cancelled, error) {
+	return model.Cancelled{}, f.ask(command{"cancel", node, force, access.Note(ctx)})
 }
 
 func (f *fake) Retry(ctx context.Context, id uid.Workflow, retry model.Retry) (model.Repaired, error) {

@@ -43,6 +43,7 @@ func newForwarder(local http.Handler, config Config, routing Routing) *forward.H
 var (
 	errUnsafeLeader = errors.New("the leader runs an earlier release, which lacks the safety checks of retries, dismissals and reruns; finish the upgrade, and then repeat the repair")
 	errCannotMove   = errors.New("the leader runs an earlier release, which cannot move jobs; finish the upgrade, and then repeat the move")
+	errCannotGiveUp = errors.New("the leader runs an earlier release, which cannot resolve failures in bulk; finish the upgrade, or resolve them one by one")
 )
 
 // checkForOldLeader refuses a call that retries, dismisses, reruns or moves jobs, singly or in bulk. It also refuses
@@ -55,6 +56,8 @@ func checkForOldLeader(r *http.Request, body []byte, maxBytes int) error {
 		switch action := decodeCall[heddlev1.OperationServiceStartRequest](r, body, maxBytes).GetAction(); {
 		case action == heddlev1.Action_ACTION_MOVE:
 			return errCannotMove
+		case action == heddlev1.Action_ACTION_GIVE_UP:
+			return errCannotGiveUp
 		case model.IsRepair(action):
 			return errUnsafeLeader
 		}
@@ -62,6 +65,8 @@ func checkForOldLeader(r *http.Request, body []byte, maxBytes int) error {
 		switch count := decodeCall[heddlev1.OperationServiceCountRequest](r, body, maxBytes); {
 		case count.GetAction() == heddlev1.Action_ACTION_MOVE:
 			return errCannotMove
+		case count.GetAction() == heddlev1.Action_ACTION_GIVE_UP:
+			return errCannotGiveUp
 		case count.GetAction() == heddlev1.Action_ACTION_RERUN || count.GetSkip():
 			return errUnsafeLeader
 		}

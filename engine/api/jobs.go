@@ -157,6 +157,10 @@ func (s *jobService) retryWith(ctx context.Context, commands Commands, m *heddle
 	if len(args) == 0 {
 		return nil, wire.Invalid("args_json", "is empty; give the new arguments, or use WorkflowService/Retry to keep the old ones")
 	}
+	requestID, err := requestIDOf(m)
+	if err != nil {
+		return nil, err
+	}
 	despite, err := despiteOf(m.GetDespite(), nil)
 	if err != nil {
 		return nil, err
@@ -172,6 +176,6 @@ func (s *jobService) retryWith(ctx context.Context, commands Commands, m *heddle
 	if err != nil {
 		return nil, err
 	}
-	findings, err := commands.Retry(ctx, id.Workflow, model.Retry{Nodes: []dag.ID{dag.ID(id.Node)}, Args: args, Fresh: m.GetFresh(), Despite: despite})
-	return &heddlev1.JobServiceRetryWithResponse{Notes: findings.Notes(), RecipientWarnings: warnings}, err
+	findings, err := commands.Retry(ctx, id.Workflow, model.Retry{Nodes: []dag.ID{dag.ID(id.Node)}, Args: args, Fresh: m.GetFresh(), Despite: despite, RequestID: requestID})
+	return &heddlev1.JobServiceRetryWithResponse{Notes: findings.Notes(), RecipientWarnings: warnings, Duplicate: findings.IsDuplicate, Paused: findings.IsPaused}, err
 }

@@ -179,5 +179,9 @@ func (s *operationService) Stop(ctx context.Context, req *connect.Request[heddle
 	if err := s.operations.Stop(ctx, id); err != nil {
 		return nil, err
 	}
-	return connect.NewResponse(&heddlev1.OperationServiceStopResponse{}), nil
+	res := &heddlev1.OperationServiceStopResponse{}
+	if op, err := s.operations.Get(ctx, id); err == nil && !op.GetStopRequested() { // the stop is stored even if this read fails
+		res.TooLate = "it had already finished"
+	}
+	return connect.NewResponse(res), nil
 }

@@ -26,15 +26,15 @@ func (s *workflowService) Cancel(ctx context.Context, req *connect.Request[heddl
 		s.errors.log.WarnContext(ctx, "cannot list the jobs that are still stopping after a cancellation", "workflow", cancelled.id, "error", err)
 		res = &heddlev1.CancelResponse{}
 	}
-	res.Notes = cancelled.queued.Notes()
+	res.Notes, res.TooLate, res.RunningJobs = cancelled.Queued.Notes(), cancelled.TooLate, int32(cancelled.RunningJobs)
 	return connect.NewResponse(res), nil
 }
 
-// cancellation is a cancelled node, and the runs that start in place of its run.
+// cancellation is a cancelled node, and what the cancel has done.
 type cancellation struct {
-	id     uid.Workflow
-	node   dag.ID
-	queued model.QueuedRuns
+	id   uid.Workflow
+	node dag.ID
+	model.Cancelled
 }
 
 func (s *workflowService) cancel(ctx context.Context, commands Commands, m *heddlev1.CancelRequest) (c cancellation, err error) {
@@ -47,7 +47,7 @@ func (s *workflowService) cancel(ctx context.Context, commands Commands, m *hedd
 		err = s.refuseForceOnKeeper(ctx, c.id)
 	}
 	if err == nil {
-		c.queued, err = commands.Cancel(ctx, c.id, c.node, m.GetForce())
+		c.Cancelled, err = commands.Cancel(ctx, c.id, c.node, m.GetForce())
 	}
 	return c, err
 }
@@ -137,22 +137,44 @@ func (s *workflowService) dismissMark(ctx context.Context, commands Commands, m 
 
 // GiveUp makes the failure of a node with HoldOnFailure final. Its continuations no longer wait for a retry.
 func (s *workflowService) GiveUp(ctx context.Context, req *connect.Request[heddlev1.GiveUpRequest]) (*connect.Response[heddlev1.GiveUpResponse], error) {
-	return respond(s.giveUp(ctx, s.commander, req.Msg))
-}
-
-func (s *workflowService) giveUp(ctx context.Context, commands Commands, m *heddlev1.GiveUpRequest) (*heddlev1.GiveUpResponse, error) {
-	ctx, err := withAuditNote(ctx, m)
+	node, err := s.giveUp(ctx, s.commander, req.Msg)
 	if err != nil {
 		return nil, err
+	}
+	notes, err := s.notesAfterGiveUp(ctx, node)
+	if err != nil { // the give-up is stored all the same
+		s.errors.log.WarnContext(ctx, "cannot read the state of a run after a give-up", "workflow", node.Workflow, "error", err)
+	}
+	return connect.NewResponse(&heddlev1.GiveUpResponse{Notes: notes}), nil
+}
+
+func (s *workflowService) giveUp(ctx context.Context, commands Commands, m *heddlev1.GiveUpRequest) (uid.Job, error) {
+	ctx, err := withAuditNote(ctx, m)
+	if err != nil {
+		return uid.Job{}, err
 	}
 	id, node, err := s.resolveTarget(ctx, m)
 	if err != nil {
-		return nil, err
+		return uid.Job{}, err
 	}
-	if err := commands.GiveUp(ctx, id, node); err != nil {
+	return uid.Job{Workflow: id, Node: int32(node)}, commands.GiveUp(ctx, id, node)
+}
+
+// notesAfterGiveUp says where a give-up has done less than its caller may expect.
+func (s *workflowService) notesAfterGiveUp(ctx context.Context, node uid.Job) (notes []string, err error) {
+	switch now, err := s.reader.NodeState(ctx, node.Workflow, dag.ID(node.Node)); {
+	case err != nil:
 		return nil, err
+	case now.GetState() == heddlev1.State_STATE_SUCCEEDED:
+		notes = append(notes, "It has succeeded, so no work was skipped.")
+	case !hasEnded(now.GetState()):
+		notes = append(notes, "It has not failed. Its hold was removed, so the work after it will not wait for a repair if it fails.")
 	}
-	return &heddlev1.GiveUpResponse{}, nil
+	isOnHold, err := s.views.RunsOnHold(ctx, []uid.Workflow{node.Workflow})
+	if isOnHold[node.Workflow] {
+		notes = append(notes, "The run is still on hold, and is still listed as a problem. To end the hold, retry or resolve (give up) the batch or job that is on hold.")
+	}
+	return notes, err
 }
 
 // Seal says that an open batch or workflow gets no more members, so that it can end.

@@ -12,6 +12,7 @@ import (
 	"github.com/heddle-io/heddle/engine/api/wire"
 	"github.com/heddle-io/heddle/engine/model"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/textcut"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -19,7 +20,9 @@ import (
 // rewind a flow to one of its calls.
 func (s *workflowService) Retry(ctx context.Context, req *connect.Request[heddlev1.RetryRequest]) (*connect.Response[heddlev1.RetryResponse], error) {
 	repaired, err := s.retry(ctx, s.commander, req.Msg)
-	return respond(&heddlev1.RetryResponse{Jobs: int32(repaired.Jobs), Notes: repaired.Notes(), Results: repaired.Results}, err)
+	return respond(&heddlev1.RetryResponse{
+		Jobs: int32(repaired.Jobs), Notes: repaired.Notes(), Results: repaired.Results, Duplicate: repaired.IsDuplicate, Paused: repaired.IsPaused,
+	}, err)
 }
 
 // These bound RerunRequest.other_nodes, RetryRequest.other_nodes and RetryRequest.except.
@@ -45,6 +48,10 @@ func (s *workflowService) rerun(ctx context.Context, commands Commands, m *heddl
 	if len(m.GetOtherNodes()) > 0 && len(args) > 0 {
 		return nil, wire.Invalid("other_nodes", "cannot be combined with new arguments; to change arguments, rerun a single job")
 	}
+	requestID, err := requestIDOf(m)
+	if err != nil {
+		return nil, err
+	}
 	ctx, err = withAuditNote(ctx, m)
 	if err != nil {
 		return nil, err
@@ -57,8 +64,24 @@ func (s *workflowService) rerun(ctx context.Context, commands Commands, m *heddl
 	if err != nil {
 		return nil, err
 	}
-	repaired, err := commands.Rerun(ctx, id, model.Rerun{Nodes: withOtherNodes(node, m.GetOtherNodes()), Args: args, Only: m.GetOnly(), Unstarted: m.GetUnstarted()})
-	return &heddlev1.RerunResponse{Jobs: int32(repaired.Jobs), Notes: repaired.Notes(), RecipientWarnings: warnings}, err
+	repaired, err := commands.Rerun(ctx, id, model.Rerun{
+		Nodes: withOtherNodes(node, m.GetOtherNodes()), Args: args, Only: m.GetOnly(), Unstarted: m.GetUnstarted(), RequestID: requestID,
+	})
+	return &heddlev1.RerunResponse{
+		Jobs: int32(repaired.Jobs), Notes: repaired.Notes(), RecipientWarnings: warnings, Duplicate: repaired.IsDuplicate, Paused: repaired.IsPaused,
+	}, err
+}
+
+// requestIDOf returns the zero ID if the request has none.
+func requestIDOf(m interface{ GetRequestId() string }) (uid.Workflow, error) {
+	if m.GetRequestId() == "" {
+		return uid.Workflow{}, nil
+	}
+	id, err := wire.WorkflowID("request_id", m.GetRequestId())
+	if err != nil || id == (uid.Workflow{}) {
+		return id, wire.Invalid("request_id", "%q is not a unique UUID; generate a new one for each request, or omit it", textcut.Excerpt(m.GetRequestId()))
+	}
+	return id, nil
 }
 
 func checkOtherNodes(others []int32, limit int) error {
@@ -140,6 +163,10 @@ func (s *workflowService) retry(ctx context.Context, commands Commands, m *heddl
 		Downstream: m.GetDownstream(), Fresh: m.GetFresh(), Cancel: distinctNodes(m.GetExcept()),
 		Recommended: m.GetRecommended(), SkipInDoubt: m.GetSkipInDoubt(), SkipResolved: m.GetSkipResolved(),
 		IncludeOmitted: m.GetIncludeOmitted(), Despite: despite,
+	}
+	retry.RequestID, err = requestIDOf(m)
+	if err != nil {
+		return repaired, err
 	}
 	if m.GetFromCall() != "" {
 		retry.From = &model.Rewind{Call: m.GetFromCall(), EvenOpen: true}

@@ -222,10 +222,11 @@ func (c commander) AppendPart(ctx context.Context, part *model.Part, lease *api.
 }
 
 // Cancel implements api.Commands. It also cancels a whole run that is queued behind a unique key.
-func (c commander) Cancel(ctx context.Context, id uid.Workflow, node dag.ID, force bool) (queued model.QueuedRuns, err error) {
+func (c commander) Cancel(ctx context.Context, id uid.Workflow, node dag.ID, force bool) (cancelled model.Cancelled, err error) {
 	cancel := func(id uid.Workflow) error {
 		return c.run(ctx, id, func(ctx context.Context, reign model.Reign, leased store.Leases) (eff model.Effects, err error) {
-			queued, eff, err = c.cancelRun(ctx, reign, id, node, force, leased)
+			cancelled.Queued, eff, err = c.cancelRun(ctx, reign, id, node, force, leased)
+			cancelled.RunningJobs, cancelled.TooLate = len(eff.CancelRequests), eff.TooLate
 			return eff, err
 		})
 	}
@@ -234,7 +235,7 @@ func (c commander) Cancel(ctx context.Context, id uid.Workflow, node dag.ID, for
 	} else {
 		err = c.leader.onLiveRun(ctx, id, cancel)
 	}
-	return queued, err
+	return cancelled, err
 }
 
 // cancelRun runs the transaction of Cancel.

@@ -17,13 +17,14 @@ import (
 // cancelWorkflows cancels the whole workflows of a page as the command does, and then stores the operation's progress.
 // Cancelling only their jobs would leave those that are being added, and batches that are open.
 func (l *Leader) cancelWorkflows(ctx context.Context, op *views.RunningOperation, page *model.OperationPage) error {
-	asAuthor := access.WithNote(access.With(ctx, access.Caller{Name: op.Author, Role: access.Operator}), op.Request.GetNote())
 	step := &store.OperationStep{Page: page}
 	for _, w := range page.WorkflowsToCancel {
 		log := l.store.NewOperationLog(ctx, &op.Operation, []uid.Job{{Workflow: w.ID}})
-		_, err := commander{leader: l}.Cancel(asAuthor, w.ID, dag.Root, op.Request.GetForce())
+		cancelled, err := commander{leader: l}.Cancel(asAuthorOf(ctx, op), w.ID, dag.Root, op.Request.GetForce())
 		pace.Progress(ctx)
 		switch {
+		case err == nil && cancelled.TooLate != "":
+			step.PassedOver += w.Jobs
 		case err == nil:
 			step.ChangedBefore += w.Jobs
 			log.WriteRuns(nil, w.ID)
@@ -38,4 +39,9 @@ func (l *Leader) cancelWorkflows(ctx context.Context, op *views.RunningOperation
 		}
 	}
 	return l.runOperationTx(ctx, op, nil, step)
+}
+
+// asAuthorOf returns the context for a command that an operation gives.
+func asAuthorOf(ctx context.Context, op *views.RunningOperation) context.Context {
+	return access.WithNote(access.With(ctx, access.Caller{Name: op.Author, Role: access.Operator}), op.Request.GetNote())
 }

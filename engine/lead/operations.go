@@ -81,6 +81,11 @@ func (o operations) Start(ctx context.Context, req *heddlev1.OperationServiceSta
 			return nil, err
 		}
 	}
+	if req.GetAction() == heddlev1.Action_ACTION_GIVE_UP {
+		if err := o.leader.RequireLevel(ctx, ability.SafeRepairs, "resolving failures in bulk"); err != nil {
+			return nil, err
+		}
+	}
 	isMove := req.GetAction() == heddlev1.Action_ACTION_MOVE
 	if isMove {
 		if err := o.leader.RequireLevel(ctx, ability.Moves, "moving jobs"); err != nil {
@@ -225,6 +230,9 @@ func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperatio
 	}
 	if op.IsStoringSelection {
 		return l.storeSelection(ctx, op, page)
+	}
+	if op.Request.GetAction() == heddlev1.Action_ACTION_GIVE_UP {
+		return l.giveUpPage(ctx, op, page)
 	}
 	if err := l.holdBetweenPages(ctx, holds, op, page); err != nil {
 		return err

@@ -26,6 +26,18 @@ type Effects struct {
 	// FirstTimerAt is when the earliest timer of the flows that were parked is over, in microseconds since the Unix epoch.
 	// It is 0 if they have no timers.
 	FirstTimerAt int64
+	// TooLate says why a cancel has found nothing left to cancel. It is empty otherwise.
+	TooLate string
+}
+
+// Cancelled is the result of a cancel.
+type Cancelled struct {
+	// Queued are the runs that start next, because they are queued behind the unique key of the cancelled one.
+	Queued QueuedRuns
+	// RunningJobs is how many jobs were asked to stop.
+	RunningJobs int
+	// TooLate is as in Effects.
+	TooLate string
 }
 
 // Success is the end of a run that has succeeded.

@@ -132,6 +132,7 @@ func (f *RetryFindings) addRisks(risks *phrases) {
 	risks.addNames(f.ObsoleteButSelected, "runs %s without its start condition")
 	risks.addCount(f.CancelsTakenBack, "cancelled job", "resumes %s")
 	risks.addCount(f.ResumedMembers, "member", "resumes %s that the batch had stopped")
+	risks.addIf(f.IsPaused, "starts nothing in a paused run until you resume it")
 	risks.addIf(f.HasUndoingFlow, "a stopping flow still undoes its work")
 	risks.addIf(f.OvertakenRuns > 0, "can overwrite a newer result of the schedule")
 	risks.addNames(f.OutOfDate, "leaves %s out of date")

@@ -14,6 +14,8 @@ import (
 type Retry struct {
 	// Nodes are the jobs and batches to retry. If it is empty, the whole run is retried.
 	Nodes []dag.ID
+	// RequestID, unless it is zero, makes a duplicate of a command that has taken effect change nothing.
+	RequestID uid.Workflow
 	// Downstream also repeats the jobs that ran after the retried ones.
 	Downstream bool
 	// Fresh makes the retried jobs discard their steps, and flows their calls.
@@ -67,6 +69,8 @@ type Rerun struct {
 	Args []byte
 	// Only and Unstarted are as in dag.Event.
 	Only, Unstarted bool
+	// RequestID is as in Retry.
+	RequestID uid.Workflow
 }
 
 // Rewind asks a flow to forget a call and all later ones, and to run again.

@@ -26,6 +26,8 @@ type RetryFindings struct {
 	// InDoubt counts the retried emails that may have been delivered. InDoubtJobs has the IDs of the first few.
 	InDoubt     int64
 	InDoubtJobs Names
+	// IsPaused is true if some retried jobs are in a paused run.
+	IsPaused bool
 	// HasStoredRows is true if some retried jobs are rows of a list from a workflow file.
 	HasStoredRows bool
 	// FromCalls are the calls from which flows restart.
@@ -77,6 +79,8 @@ type RetryFindings struct {
 type Repaired struct {
 	// Jobs is how many jobs run again.
 	Jobs int
+	// IsDuplicate is true if an earlier request with the same ID has taken effect, so that this one has changed nothing.
+	IsDuplicate bool
 	RetryFindings
 }
 
@@ -185,6 +189,9 @@ func (f *RetryFindings) selectionNotes() (notes []string) {
 // Notes returns the findings in sentences.
 func (f *RetryFindings) Notes() []string {
 	notes := slices.Concat(f.selectionNotes(), f.BranchNotes())
+	if f.IsPaused {
+		notes = append(notes, "A paused run stays paused, so its jobs do not start until you resume it.")
+	}
 	if len(f.ObsoleteButSelected) > 0 {
 		notes = append(notes, fmt.Sprintf("This work runs because you selected it, although its start condition no longer holds: %s.", f.ObsoleteButSelected))
 	}

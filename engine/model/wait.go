@@ -59,6 +59,19 @@ type Signal struct {
 	Decided bool
 	// Link is the hash of the link through which somebody has decided, or nil.
 	Link []byte
+	// Audit is set if the signal is the decision of an approval.
+	Audit *DecisionAudit
+}
+
+// DecisionAudit is what the audit log says about the decision of an approval.
+type DecisionAudit struct {
+	Action, Author string
+	// Answer is "yes" or "no". Only this part of the entry's note outlives the run.
+	Answer string
+	// Subject names the question, and the approver if that is not the author.
+	Subject string
+	// Remark is the approver's note, or the reason for a rejection.
+	Remark string
 }
 
 // Target is the run, or the node of a run, for whose end a wait is waiting.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/access"
+	"github.com/heddle-io/heddle/engine/internal/audit"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
@@ -34,7 +35,13 @@ func (cs Commands) Cancel(ctx context.Context, reign model.Reign, id uid.Workflo
 			return nil
 		},
 	}
+	c.review = func(cmd *lockedCommand) {
+		var resolves bool
+		c.tooLate, resolves = cmd.whyCancelIsTooLate()
+		c.skipAudit = c.tooLate != "" && !resolves
+	}
 	effects, _, err := cs.runCommand(ctx, reign, &c)
+	effects.TooLate = c.tooLate
 	return effects, err
 }
 
@@ -42,7 +49,7 @@ func (cs Commands) Cancel(ctx context.Context, reign model.Reign, id uid.Workflo
 // Its entry of the audit also takes the failures in the node off the overview, whether or not they have held anything.
 func (cs Commands) GiveUp(ctx context.Context, reign model.Reign, id uid.Workflow, node dag.ID) (effects model.Effects, err error) {
 	c := command{
-		name: "give up", id: id, node: node,
+		name: nameGiveUp, id: id, node: node,
 		prepare: func(cmd *lockedCommand) error {
 			if err := cmd.loadNodes(cmd.node); err != nil {
 				return err
@@ -63,6 +70,7 @@ func (s *Store) Seal(ctx context.Context, reign model.Reign, id uid.Workflow, no
 		name: "seal", id: id, node: node, isImmediate: true,
 		events: func(node dag.ID) []dag.Event { return []dag.Event{{Kind: dag.Seal, Node: node}} },
 	}
+	c.review = func(cmd *lockedCommand) { c.skipAudit = len(cmd.graph.decision.Changes) == 0 }
 	effects, _, err = s.runCommand(ctx, reign, &c)
 	return effects, err
 }
@@ -77,6 +85,8 @@ const (
 	nameDismissMark = "dismiss mark"
 )
 
+const nameGiveUp = "give up"
+
 // command says what runCommand is to do to one node. Either events or prepare must be set.
 type command struct {
 	// name goes into errors and into the audit. The author and the note of the audit come from the context.
@@ -88,7 +98,12 @@ type command struct {
 	fresh       bool // retried jobs forget their steps
 	forced      bool // somebody has asked for a cancel with force, and the audit says so
 	givesResult bool // a dismissal stores a result
-	skipAudit   bool // no person has asked for the command, or it writes its own entry
+	skipAudit   bool // no person has asked for the command, it changes nothing, or it writes its own entry
+
+	// requestID is as in model.Retry. The command must store it with its entries of the audit.
+	requestID uid.Workflow
+	// tooLate says why the command has come too late. It is added to the note of the audit.
+	tooLate string
 
 	// isImmediate is set for a command that does not wait for the unfinished chunks of its run. The rules must be able to
 	// combine it with any of them.
@@ -100,6 +115,8 @@ type command struct {
 	events func(node dag.ID) []dag.Event
 	// prepare reads what it needs, and sets the events of cmd.graph itself.
 	prepare func(cmd *lockedCommand) error
+	// review, if set, looks at the rules' decision before it is written. A dry run does not call it.
+	review func(cmd *lockedCommand)
 	// queueExtraWrites, if set, queues statements that follow those of the rules' decision.
 	queueExtraWrites func(tx *pipelinedTx, node dag.ID)
 }
@@ -131,6 +148,14 @@ func (cs Commands) runCommand(ctx context.Context, reign model.Reign, c *command
 	// A command for a run that is one job or one flow means that job or flow.
 	if lone != nil || (node == dag.Root && g.isTopLevelFlow(1)) {
 		node = 1
+	}
+	if c.requestID != (uid.Workflow{}) && tx.plan == nil { // the lock orders this read after the commit of the original
+		switch isDuplicate, err := tx.queries().RequestHasTakenEffect(ctx, c.requestID); {
+		case err != nil:
+			return fail(err)
+		case isDuplicate:
+			return model.Effects{}, model.Repaired{IsDuplicate: true}, nil
+		}
 	}
 	if c.precheck != nil {
 		if err := c.precheck(tx); err != nil {
@@ -174,6 +199,9 @@ func (cmd *lockedCommand) decideAndCommit(c *command, findings *model.RetryFindi
 		return err
 	}
 	tx := cmd.tx
+	if c.review != nil {
+		c.review(cmd)
+	}
 	if c.isRepair() {
 		if err := addRetryFindings(cmd.ctx, tx, cmd.writer, findings, cmd.graph); err != nil {
 			return err
@@ -195,7 +223,7 @@ func (cmd *lockedCommand) decideAndCommit(c *command, findings *model.RetryFindi
 		action = tables.ActionForceCancel
 	}
 	if !c.skipAudit {
-		tx.queue(db.AddAuditSQL, c.id, int32(cmd.node), action, access.Note(cmd.ctx), access.From(cmd.ctx).Name)
+		tx.queue(db.AddAuditSQL, c.id, int32(cmd.node), action, audit.WithTooLate(access.Note(cmd.ctx), c.tooLate), access.From(cmd.ctx).Name)
 	}
 	return tx.commit(cmd.ctx)
 }

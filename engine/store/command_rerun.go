@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"github.com/heddle-io/heddle/dag"
-	"github.com/heddle-io/heddle/engine/access"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
@@ -18,12 +17,12 @@ import (
 func (cs Commands) Rerun(ctx context.Context, reign model.Reign, id uid.Workflow, request model.Rerun, leases Leases) (repaired model.Repaired, effects model.Effects, err error) {
 	var starts []dag.ID
 	c := command{
-		name: nameRerun, id: id, node: request.Nodes[0], leases: leases, skipAudit: true,
+		name: nameRerun, id: id, node: request.Nodes[0], leases: leases, skipAudit: true, requestID: request.RequestID,
 		prepare: func(cmd *lockedCommand) (err error) {
 			starts, err = cmd.prepareRerun(&request)
 			return err
 		},
-		queueExtraWrites: func(tx *pipelinedTx, _ dag.ID) { queueAudits(ctx, tx, nameRerun, id, starts) },
+		queueExtraWrites: func(tx *pipelinedTx, _ dag.ID) { queueRepairAudits(ctx, tx, nameRerun, id, starts, request.RequestID) },
 	}
 	effects, repaired, err = cs.runCommand(ctx, reign, &c)
 	findings := &repaired.RetryFindings
@@ -38,15 +37,6 @@ func (cs Commands) Rerun(ctx context.Context, reign model.Reign, id uid.Workflow
 		findings.OmittedStarted = int64(len(request.Nodes) - len(starts))
 	}
 	return repaired, effects, err
-}
-
-// queueAudits records an action of the context's caller for some nodes of a run.
-func queueAudits(ctx context.Context, tx *pipelinedTx, action string, run uid.Workflow, nodes []dag.ID) {
-	var list nodeList
-	for _, node := range nodes {
-		list.add(run, node)
-	}
-	tx.queue(db.AddAuditsSQL, action, access.Note(ctx), access.From(ctx).Name, list.ids, list.nodes)
 }
 
 // prepareRerun checks a request, and sets its event. It returns the nodes at which the rerun begins.

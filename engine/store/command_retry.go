@@ -27,6 +27,7 @@ func (cs Commands) Retry(ctx context.Context, reign model.Reign, id uid.Workflow
 	var r *runRetry
 	c := command{
 		name: nameRetry, id: id, node: request.Nodes[0], leases: leases, fresh: request.Fresh && request.From == nil, skipAudit: true,
+		requestID: request.RequestID,
 		prepare: func(cmd *lockedCommand) error {
 			r = newRunRetry(cmd, request)
 			return r.prepareCommand()
@@ -147,7 +148,7 @@ func (r *runRetry) prepareOtherArgs() error {
 func (r *runRetry) queueAudits() {
 	record := func(action string, nodes nodeList) {
 		if len(nodes.ids) > 0 {
-			r.tx.queue(db.AddAuditsSQL, action, access.Note(r.ctx), access.From(r.ctx).Name, nodes.ids, nodes.nodes)
+			queueRepairAudits(r.ctx, r.tx, action, r.graph.id, nodes.nodes, r.request.RequestID)
 		}
 	}
 	accepted := r.acceptedNodes()

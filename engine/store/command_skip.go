@@ -44,7 +44,7 @@ func (cs Commands) skip(ctx context.Context, reign model.Reign, id uid.Workflow,
 	}
 	c.queueExtraWrites = func(tx *pipelinedTx, _ dag.ID) {
 		queueSkipReasons(tx, jobs)
-		queueAudits(ctx, tx, nameSkip, id, nodes)
+		queueRepairAudits(ctx, tx, nameSkip, id, nodes, uid.Workflow{})
 	}
 	effects, repaired, err = cs.runCommand(ctx, reign, &c)
 	return repaired, effects, err

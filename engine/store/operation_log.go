@@ -25,6 +25,7 @@ var auditActions = map[heddlev1.Action]string{
 	heddlev1.Action_ACTION_DELETE:       "delete",
 	heddlev1.Action_ACTION_POST:         "post",
 	heddlev1.Action_ACTION_MOVE:         "move",
+	heddlev1.Action_ACTION_GIVE_UP:      nameGiveUp,
 }
 
 func auditActionOf(op *model.Operation) string {

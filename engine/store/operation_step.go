@@ -135,7 +135,7 @@ func (cs Commands) operate(ctx context.Context, reign model.Reign, op *model.Ope
 		return fail(errJobPromoted)
 	}
 	// The operation has waited before it selected its jobs. A repair must also wait for what has begun since.
-	if model.IsRepair(op.Request.GetAction()) {
+	if model.IsRepair(op.Request.GetAction()) || op.Request.GetAction() == heddlev1.Action_ACTION_GIVE_UP {
 		if err := graphs.checkNotBeingUpdated(ctx, tx); err != nil {
 			return fail(err)
 		}
@@ -153,6 +153,8 @@ func (cs Commands) operate(ctx context.Context, reign model.Reign, op *model.Ope
 		effects, err = cs.store.retrySelected(ctx, tx, graphs, op, step, &result)
 	case heddlev1.Action_ACTION_RERUN:
 		effects, err = cs.store.rerunSelected(ctx, tx, graphs, op, step, &result)
+	case heddlev1.Action_ACTION_GIVE_UP:
+		effects, err = giveUpSelected(ctx, tx, graphs, step, &result)
 	case heddlev1.Action_ACTION_POST:
 		err = describePosts(ctx, tx, graphs, op, step, &result)
 	default:

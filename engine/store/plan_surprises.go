@@ -43,6 +43,7 @@ func addRetryFindings(ctx context.Context, tx *pipelinedTx, writer *decisionWrit
 			return err
 		}
 		findings.CancelsTakenBack += g.countJobsResetLater().cancelled
+		findings.IsPaused = findings.IsPaused || g.resetsWhilePaused()
 		findings.LeavesItems = findings.LeavesItems || g.decision.LeavesItems
 		findings.KeepsAnswer = findings.KeepsAnswer || len(g.decision.Repairs) > 0
 		hasResetCall := map[dag.ID]bool{}

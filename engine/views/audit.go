@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -48,7 +49,7 @@ func (v *Views) Deeds(ctx context.Context, req *heddlev1.AuditServiceListRequest
 			return nil, fmt.Errorf("list the audit: %w", err)
 		}
 		for _, r := range rows {
-			matches := search.matches(&r)
+			matches := search.matches(&r) && !isEffectOfDecision(&last, &r)
 			beginsDeed := matches && !isSameDeed(&last, &r)
 			read++
 			if read > maxAuditRowsRead || beginsDeed && len(res.Deeds) == int(size) {
@@ -87,6 +88,12 @@ func isSameDeed(newer, r *auditRow) bool {
 	ofDifferentRuns := r.Runs[0] != newer.Runs[0]
 	ofDifferentNodes := r.Node > 0 && newer.Node > 0 && (ofDifferentRuns || r.Node != newer.Node)
 	return (ofDifferentNodes && gap < maxDeedGap) || (ofDifferentRuns && gap == 0)
+}
+
+// isEffectOfDecision reports whether a row records the failure of an approval that the newer row has rejected.
+func isEffectOfDecision(newer, r *auditRow) bool {
+	return r.Action == "reject" && strings.HasPrefix(newer.Action, "decide") &&
+		r.At.Time.Equal(newer.At.Time) && r.Node == newer.Node && slices.Equal(r.Runs, newer.Runs)
 }
 
 // deedOf returns the deed that begins with a row, still without its runs.

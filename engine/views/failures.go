@@ -96,7 +96,9 @@ type failure struct {
 	isTolerated bool       // see package tolerance
 	isUndone    bool       // it is a flow that has undone its work
 
-	isInFailedRun bool // the overview lists its run
+	isInFailedRun bool      // the overview lists its run
+	isResolved    bool      // see the query ResolvedAmong
+	holders       []uid.Job // the nodes because of which isOnHold is set
 }
 
 // failures is the result of one search for failures.
@@ -108,6 +110,8 @@ type failures struct {
 	batches map[uid.Job]*countedBatch
 	// resolved is how many failures applyDecisions has removed.
 	resolved int64
+	// keepsResolvedOnHold makes applyDecisions keep the resolved failures whose runs are still on hold for them.
+	keepsResolvedOnHold bool
 	// groupsToleratedApart keeps tolerated failures and others with the same error in separate groups.
 	groupsToleratedApart bool
 	// mayHaveMoreHarmless is set if the search may have skipped tolerated failures and compensated flows.
@@ -241,6 +245,7 @@ type cause struct {
 	inFailedRuns   int64                 // how many of the jobs are in runs that the overview lists
 	firstEnd       time.Time             // when the first of the jobs failed permanently; zero if none has
 	lastEnd        time.Time             // when the last of them did
+	hasResolved    bool                  // some of the jobs are resolved, but still on hold
 	undone         int64                 // how many of the jobs are flows that have undone their work
 }
 
@@ -322,6 +327,7 @@ func (c *cause) add(f *failure, uses []string) {
 	if f.isInFailedRun {
 		c.inFailedRuns++
 	}
+	c.hasResolved = c.hasResolved || f.isResolved
 	c.repeated = c.repeated || f.attempts != 1
 	c.Uses = slices.DeleteFunc(c.Uses, func(name string) bool { return !slices.Contains(uses, name) }) // what all jobs use
 	if f.first.Before(c.First.AsTime()) {
@@ -342,6 +348,9 @@ func (c *cause) setFilter(part *heddlev1.JobFilter) {
 		return
 	}
 	c.Filter = &heddlev1.JobFilter{States: []heddlev1.State{heddlev1.State_STATE_FAILED}, Kind: new(c.GetKind()), ErrorGroup: new(c.GetError()), Resolved: new(false)}
+	if c.hasResolved {
+		c.Filter.Resolved = nil
+	}
 	if part != nil {
 		proto.Merge(c.Filter, part)
 	}

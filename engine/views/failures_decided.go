@@ -19,12 +19,15 @@ import (
 // that were tolerated, those that are on hold, and those whose flows have undone their work.
 func (fs *failures) applyDecisions(ctx context.Context, q *db.Queries) error {
 	fs.all = slices.DeleteFunc(fs.all, func(f failure) bool { return f.node.flags&tables.FlagReplaced != 0 })
-	for _, step := range []func(context.Context, *db.Queries) error{fs.flagTolerated, fs.dropResolved, fs.flagUndone} {
+	for _, step := range []func(context.Context, *db.Queries) error{fs.flagTolerated, fs.flagUndone, fs.flagResolved} {
 		if err := step(ctx, q); err != nil {
 			return fmt.Errorf("read the resolution status of failed jobs: %w", err)
 		}
 	}
 	fs.flagHolds()
+	before := len(fs.all)
+	fs.all = slices.DeleteFunc(fs.all, func(f failure) bool { return f.isResolved && (!f.isOnHold || !fs.keepsResolvedOnHold) })
+	fs.resolved = int64(before - len(fs.all))
 	return nil
 }
 
@@ -51,7 +54,7 @@ func (fs *failures) outwardsFrom(f *failure) iter.Seq2[uid.Job, nestedNode] {
 	}
 }
 
-func (fs *failures) dropResolved(ctx context.Context, q *db.Queries) error {
+func (fs *failures) flagResolved(ctx context.Context, q *db.Queries) error {
 	var failed []uid.Job
 	for i := range fs.all {
 		if fs.all[i].node.outcome == dag.Failed {
@@ -59,8 +62,9 @@ func (fs *failures) dropResolved(ctx context.Context, q *db.Queries) error {
 		}
 	}
 	isResolved, err := resolvedAmong(ctx, q, failed)
-	fs.resolved = int64(len(isResolved))
-	fs.all = slices.DeleteFunc(fs.all, func(f failure) bool { return isResolved[f.job] })
+	for i := range fs.all {
+		fs.all[i].isResolved = isResolved[fs.all[i].job]
+	}
 	return err
 }
 
@@ -70,9 +74,11 @@ func (fs *failures) flagHolds() {
 		if root := fs.rootOf(f); root == nil || root.State == dag.Ended || f.isTolerated {
 			continue
 		}
-		for _, node := range fs.outwardsFrom(f) {
+		for id, node := range fs.outwardsFrom(f) {
 			const holds = tables.FlagHold | tables.FlagChildren // without continuations, nothing waits for the repair
-			f.isOnHold = f.isOnHold || (node.outcome == dag.Failed && node.flags&holds == holds)
+			if node.outcome == dag.Failed && node.flags&holds == holds {
+				f.isOnHold, f.holders = true, append(f.holders, id)
+			}
 		}
 		f.isUndone = f.isUndone && !f.isOnHold
 	}

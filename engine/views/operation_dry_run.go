@@ -75,6 +75,13 @@ func (d *dryRun) rowsThatWouldChange(ctx context.Context, rows []jobRow) ([]jobR
 			return nil, err
 		}
 	}
+	if action == heddlev1.Action_ACTION_GIVE_UP && len(d.req.GetSelection().GetIds()) == 0 {
+		var err error
+		rows, err = withoutHandled(ctx, d.v.readDB, rows)
+		if err != nil {
+			return nil, err
+		}
+	}
 	var changed []jobRow
 	for page := range d.pagesOf(rows) {
 		page = slices.DeleteFunc(page, func(r jobRow) bool { return d.plan.Reached[jobIDOf(&r)] })

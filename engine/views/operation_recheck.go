@@ -48,6 +48,9 @@ func (v *Views) readStillMatching(ctx context.Context, op *RunningOperation, key
 		}
 	}
 	rows, err = op.filter.filterByResolved(ctx, v.mainDB, rows)
+	if err == nil && op.Request.GetAction() == heddlev1.Action_ACTION_GIVE_UP {
+		rows, err = withoutHandled(ctx, v.mainDB, rows)
+	}
 	if err != nil {
 		return nil, err
 	}

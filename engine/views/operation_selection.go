@@ -38,6 +38,7 @@ var statesOfAction = map[heddlev1.Action][]heddlev1.State{
 	heddlev1.Action_ACTION_RUN_NOW:    append([]heddlev1.State{heddlev1.State_STATE_BLOCKED}, notDueStates...), // see withoutInapplicable
 	heddlev1.Action_ACTION_POST:       openStates,
 	heddlev1.Action_ACTION_MOVE:       openStates,
+	heddlev1.Action_ACTION_GIVE_UP:    {heddlev1.State_STATE_FAILED},
 	heddlev1.Action_ACTION_RETRY_FROM: slices.Concat(openStates, failedOrCancelled, []heddlev1.State{heddlev1.State_STATE_SUCCEEDED}),
 	// A flow keeps the mark "undo failed" while it is retried.
 	heddlev1.Action_ACTION_DISMISS_MARK: slices.Concat(openStates, endedStates),

@@ -126,7 +126,7 @@ func (v *Views) addFailureProblems(ctx context.Context, search model.ProblemSear
 			First:    tables.ProtoTime(c.began),
 			Last:     c.Last,
 			Ongoing:  c.Tolerated == 0 && (c.Retrying > 0 || c.waitsForPerson || since < ongoingAfterFailure),
-			Path:     failuresPath(c.FailureGroup),
+			Path:     failuresPath(c),
 			Failures: c.FailureGroup,
 
 			InFailedRuns: c.inFailedRuns == c.Jobs.N,
@@ -168,13 +168,15 @@ func (v *Views) markOngoingWithoutSuccess(ctx context.Context, problems []*heddl
 	return err
 }
 
-// failuresPath returns the path of the admin page's list of a group's jobs.
-func failuresPath(g *heddlev1.FailureGroup) string {
+// failuresPath returns the path of the admin page's list of a cause's jobs.
+func failuresPath(g *cause) string {
 	query := url.Values{"q": {searchWord("kind", g.Kind)}, "state": {"failed"}}
 	if strings.TrimSpace(g.Error) != "" {
 		query.Set("q", query.Get("q")+" "+searchWord("like", g.Error))
 	}
-	query.Set("q", query.Get("q")+" resolved:no")
+	if !g.hasResolved {
+		query.Set("q", query.Get("q")+" resolved:no")
+	}
 	if g.Retrying > 0 { // they may have failed for good when somebody follows the link
 		query.Set("state", "failed,retryable,available,running")
 	}

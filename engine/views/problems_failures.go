@@ -46,6 +46,16 @@ func (v *Views) newFailureSearch(filter *jobFilter) *failureSearch {
 	return &failureSearch{v: v, limits: &v.thresholds.Problems, filter: filter, isRead: map[uid.Job]bool{}, tolerant: map[uid.Job]bool{}}
 }
 
+// newProblemSearch returns a search for the failures that the overview lists.
+func (v *Views) newProblemSearch() *failureSearch {
+	s := v.newFailureSearch(&jobFilter{anyRoute: true, takesWaitsInScope: true, top: paging.LastKey})
+	s.narrow = func(ctx context.Context, page *failures) error {
+		page.keepsResolvedOnHold = true
+		return page.dropHandled(ctx, v.readDB, s.filter.anyRoute)
+	}
+	return s
+}
+
 // searchFailures returns the failed jobs that still matter, and the jobs in backoff. It records in found what it has not read.
 func (v *Views) searchFailures(ctx context.Context, found *model.Problems) (*failures, error) {
 	v, done, err := v.beginSnapshot(ctx)
@@ -53,10 +63,7 @@ func (v *Views) searchFailures(ctx context.Context, found *model.Problems) (*fai
 		return nil, err
 	}
 	defer done()
-	s := v.newFailureSearch(&jobFilter{anyRoute: true, takesWaitsInScope: true, top: paging.LastKey})
-	s.narrow = func(ctx context.Context, page *failures) error {
-		return page.dropHandled(ctx, v.readDB, s.filter.anyRoute)
-	}
+	s := v.newProblemSearch()
 	s.recentFrom, s.undoneBefore = found.At.Add(-model.OngoingWithoutSuccess), found.At.Add(-ongoingAfterFailure)
 	if err := s.filter.narrowToScope(ctx, v); err != nil {
 		return nil, err

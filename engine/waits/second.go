@@ -6,6 +6,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/access"
+	"github.com/heddle-io/heddle/engine/internal/audit"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
@@ -13,21 +14,21 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// storeIfFirst stores an answer for a node, unless it has one, and reports whether this is the one that counts.
-func storeIfFirst(ctx context.Context, q *db.Queries, job uid.Job, wait approval.Wait, answer approval.Answer) (counts bool, err error) {
+// storeIfFirst stores an answer for a node, unless it has one. The answer counts if it is the first, or repeats the first.
+func storeIfFirst(ctx context.Context, q *db.Queries, job uid.Job, wait approval.Wait, answer approval.Answer) (isFirst, counts bool, err error) {
 	first, err := q.KeptSignal(ctx, db.KeptSignalParams{ID: job.Workflow, Node: job.Node})
 	switch {
 	case err != nil:
-		return false, err
+		return false, false, err
 	case len(first) == 0:
-		return true, q.KeepSignals(ctx, db.KeepSignalsParams{
+		return true, true, q.KeepSignals(ctx, db.KeepSignalsParams{
 			Ids: []uid.Workflow{job.Workflow}, Nodes: []int32{job.Node}, Rejected: answer.IsRejection,
 			Bodies: [][]byte{answer.Body}, Senders: []string{access.From(ctx).Name},
 		})
 	case wait.IsRepeat(approval.Answer{IsRejection: first[0].Rejected, Body: first[0].Body}, answer):
-		return true, nil
+		return false, true, nil
 	}
-	return false, auditNotTaken(ctx, q, job)
+	return false, false, auditNotTaken(ctx, q, job)
 }
 
 // respondToLate tells the sender of an answer what has become of a node that has ended.
@@ -59,4 +60,27 @@ func respondToLate(ctx context.Context, q *db.Queries, job uid.Job, node *locked
 // auditNotTaken records that a signal came in vain.
 func auditNotTaken(ctx context.Context, q *db.Queries, job uid.Job) error {
 	return q.AddAudit(ctx, db.AddAuditParams{ID: job.Workflow, Node: &job.Node, Action: "signal not taken", Note: "another signal arrived first", Author: access.From(ctx).Name})
+}
+
+// auditDecision records the decision that counts. It does nothing if d is nil. The note begins with the answer and a colon,
+// which the trigger keep_audit relies on.
+func auditDecision(ctx context.Context, q *db.Queries, job uid.Job, d *model.DecisionAudit) error {
+	if d == nil {
+		return nil
+	}
+	note := d.Answer + ": " + d.Subject
+	if d.Remark != "" {
+		note += ": " + d.Remark
+	}
+	return q.AddAudit(ctx, db.AddAuditParams{ID: job.Workflow, Node: &job.Node, Action: d.Action, Note: note, Author: d.Author})
+}
+
+// auditIgnoredDecision is auditDecision for one that came too late. It omits the remark and any duplicate entry, so that
+// nobody can fill the audit by repeating the request.
+func auditIgnoredDecision(ctx context.Context, q *db.Queries, job uid.Job, d *model.DecisionAudit) error {
+	if d == nil {
+		return nil
+	}
+	note := d.Answer + " " + audit.Ignored + ": " + d.Subject
+	return q.AddAuditOnce(ctx, db.AddAuditOnceParams{ID: job.Workflow, Node: job.Node, Action: d.Action, Note: note, Author: d.Author})
 }

@@ -52,6 +52,9 @@ func (ws *Waits) Send(ctx context.Context, reign model.Reign, job uid.Job, s mod
 		}
 		if node.State == tables.StateEnded {
 			a, err = respondToLate(ctx, q, job, &node, wait, answer)
+			if err == nil && a.NotTaken {
+				err = auditIgnoredDecision(ctx, q, job, s.Audit)
+			}
 			return err
 		}
 		if s.Link != nil {
@@ -63,7 +66,7 @@ func (ws *Waits) Send(ctx context.Context, reign model.Reign, job uid.Job, s mod
 				return fmt.Errorf("%w: this link has already been used", model.ErrRefused)
 			}
 		}
-		counts, err := storeIfFirst(ctx, q, job, wait, answer)
+		isFirst, counts, err := storeIfFirst(ctx, q, job, wait, answer)
 		if err != nil {
 			return err
 		}
@@ -72,7 +75,15 @@ func (ws *Waits) Send(ctx context.Context, reign model.Reign, job uid.Job, s mod
 			a, eff, err = ws.take(ctx, tx, job)
 		}
 		a.NotTaken = !counts
-		return err
+		switch {
+		case err != nil:
+			return err
+		case isFirst:
+			return auditDecision(ctx, q, job, s.Audit)
+		case a.NotTaken:
+			return auditIgnoredDecision(ctx, q, job, s.Audit)
+		}
+		return nil
 	})
 	if err != nil {
 		return model.Signalled{}, model.Effects{}, fmt.Errorf("signal node %s: %w", job, err)

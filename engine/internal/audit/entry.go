@@ -5,6 +5,7 @@
 package audit
 
 import (
+	"strings"
 	"time"
 
 	"github.com/heddle-io/heddle/internal/uid"
@@ -24,6 +25,17 @@ var Types = []string{Change, Submission, Read, Refusal, Login}
 
 // InDoubt ends the note of a change whose call has failed in a way that leaves its outcome unknown.
 const InDoubt = "(may not have taken effect)"
+
+// Ignored marks the note of a signal or decision that its wait has not accepted, and of a duplicate request.
+const Ignored = "(ignored)"
+
+// WithTooLate adds to a note why its change came too late, unless why is empty.
+func WithTooLate(note, why string) string {
+	if why == "" {
+		return note
+	}
+	return strings.TrimSpace(note + " (" + why + ")")
+}
 
 // Act says who did what. It never has the data of a run, such as a payload or a unique key, since it outlives the run.
 type Act struct {

@@ -134,12 +134,12 @@ func (r *Recorder) RecordChange(act Act, details Details, runs ...uid.Workflow) 
 	r.LogChange(act, details, runs...)
 }
 
-// RecordChangeOnce records a change of a node, unless it has done so lately.
-func (r *Recorder) RecordChangeOnce(act Act, node uid.Job) {
+// LogChangeOnce logs a change of a node, unless it has done so lately.
+func (r *Recorder) LogChangeOnce(act Act, node uid.Job) {
 	onNode := act
 	onNode.Note += " " + node.String()
 	if len(r.remember(onNode, []uid.Workflow{node.Workflow})) > 0 {
-		r.RecordChange(act, Details{Nodes: []uid.Job{node}}, node.Workflow)
+		r.LogChange(act, Details{Nodes: []uid.Job{node}}, node.Workflow)
 	}
 }
 

@@ -12,6 +12,61 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 )
 
+const addAuditOnce = `-- name: AddAuditOnce :exec
+INSERT INTO audit (workflow_id, node, action, note, author)
+SELECT $1::uuid, $2::int4, $3::text, $4::text, $5::text
+ WHERE NOT EXISTS (SELECT FROM audit a
+                    WHERE a.workflow_id = $1::uuid AND a.action = $3::text AND a.node = $2::int4 AND a.note = $4::text AND a.author = $5::text)
+`
+
+type AddAuditOnceParams struct {
+	ID     uid.Workflow
+	Node   int32
+	Action string
+	Note   string
+	Author string
+}
+
+// Like AddAudit, unless the node already has the same entry.
+func (q *Queries) AddAuditOnce(ctx context.Context, arg AddAuditOnceParams) error {
+	_, err := q.db.Exec(ctx, addAuditOnce,
+		arg.ID,
+		arg.Node,
+		arg.Action,
+		arg.Note,
+		arg.Author,
+	)
+	return err
+}
+
+const addRepairAudits = `-- name: AddRepairAudits :exec
+INSERT INTO audit (workflow_id, node, action, note, author, request_id)
+SELECT $1::uuid, unnest($2::int4[]), $3::text, nullif($4::text, ''), nullif($5::text, ''),
+       nullif($6::uuid, '00000000-0000-0000-0000-000000000000')
+`
+
+type AddRepairAuditsParams struct {
+	ID        uid.Workflow
+	Nodes     []int32
+	Action    string
+	Note      string
+	Author    string
+	RequestID uid.Workflow
+}
+
+// Like AddAudits, for one run. The zero ID stands for a request without an ID.
+func (q *Queries) AddRepairAudits(ctx context.Context, arg AddRepairAuditsParams) error {
+	_, err := q.db.Exec(ctx, addRepairAudits,
+		arg.ID,
+		arg.Nodes,
+		arg.Action,
+		arg.Note,
+		arg.Author,
+		arg.RequestID,
+	)
+	return err
+}
+
 const changeArgs = `-- name: ChangeArgs :exec
 WITH old AS (
     DELETE FROM payloads p WHERE p.workflow_id = $4 AND p.node = $5 AND p.slot = 0 RETURNING p.body
@@ -236,6 +291,17 @@ func (q *Queries) ListAuditOfRun(ctx context.Context, arg ListAuditOfRunParams) 
 		return nil, err
 	}
 	return items, nil
+}
+
+const requestHasTakenEffect = `-- name: RequestHasTakenEffect :one
+SELECT EXISTS (SELECT FROM audit a WHERE a.request_id = $1::uuid)
+`
+
+func (q *Queries) RequestHasTakenEffect(ctx context.Context, requestID uid.Workflow) (bool, error) {
+	row := q.db.QueryRow(ctx, requestHasTakenEffect, requestID)
+	var exists bool
+	err := row.Scan(&exists)
+	return exists, err
 }
 
 const undoneAmong = `-- name: UndoneAmong :many

@@ -43,6 +43,7 @@ type AppendKey struct {
 	ByNode     *int32
 	Replaced   *bool
 	IsPart     *bool
+	AddedAt    pgtype.Timestamptz
 }
 
 type Attempt struct {
@@ -68,6 +69,7 @@ type Audit struct {
 	Note       *string
 	Author     *string
 	Args       []byte
+	RequestID  *uid.Workflow
 }
 
 type AuditTrail struct {

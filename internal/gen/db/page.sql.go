@@ -204,6 +204,7 @@ const auditEvents = `-- name: AuditEvents :many
 SELECT a.id, COALESCE(a.node, 0)::int4 AS node, a.at, a.action, COALESCE(a.note, '')::text AS note, COALESCE(a.author, '')::text AS author
   FROM audit a
  WHERE a.workflow_id = $1 AND ($2::int4 = -1 OR COALESCE(a.node, 0) = $2::int4) AND (a.at, a.id) < ($3::timestamptz, $4::int8)
+   AND a.action NOT IN ('decide', 'decide by link')
  ORDER BY a.at DESC, a.id DESC LIMIT $5
 `
 
@@ -224,6 +225,7 @@ type AuditEventsRow struct {
 	Author string
 }
 
+// It omits decisions, since the signal or rejection that each one causes is an event already.
 func (q *Queries) AuditEvents(ctx context.Context, arg AuditEventsParams) ([]AuditEventsRow, error) {
 	rows, err := q.db.Query(ctx, auditEvents,
 		arg.WorkflowID,

@@ -55,6 +55,9 @@ const (
 	// Moves unfinished jobs to another queue or priority. It skips running jobs and waits. If the filter selects a whole
 	// run or batch, jobs that are added to it later inherit the new priority, but not the queue.
 	Action_ACTION_MOVE Action = 10
+	// Resolves failed jobs, as WorkflowService.GiveUp does. It also gives up a batch around them that is on hold, once all
+	// failures that hold it are resolved. A filter omits the failures that flows have handled.
+	Action_ACTION_GIVE_UP Action = 11
 )
 
 // Enum value maps for Action.
@@ -71,6 +74,7 @@ var (
 		8:  "ACTION_RETRY_FROM",
 		9:  "ACTION_RERUN",
 		10: "ACTION_MOVE",
+		11: "ACTION_GIVE_UP",
 	}
 	Action_value = map[string]int32{
 		"ACTION_UNSPECIFIED":  0,
@@ -84,6 +88,7 @@ var (
 		"ACTION_RETRY_FROM":   8,
 		"ACTION_RERUN":        9,
 		"ACTION_MOVE":         10,
+		"ACTION_GIVE_UP":      11,
 	}
 )
 
@@ -1655,7 +1660,9 @@ func (x *OperationServiceStopRequest) GetId() string {
 }
 
 type OperationServiceStopResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Set if the operation had finished before it could be stopped.
+	TooLate       string `protobuf:"bytes,1,opt,name=too_late,json=tooLate,proto3" json:"too_late,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1688,6 +1695,13 @@ func (x *OperationServiceStopResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use OperationServiceStopResponse.ProtoReflect.Descriptor instead.
 func (*OperationServiceStopResponse) Descriptor() ([]byte, []int) {
 	return file_heddle_v1_operation_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *OperationServiceStopResponse) GetTooLate() string {
+	if x != nil {
+		return x.TooLate
+	}
+	return ""
 }
 
 type OperationServicePlanRequest struct {
@@ -2762,8 +2776,9 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"operations\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"-\n" +
 	"\x1bOperationServiceStopRequest\x12\x0e\n" +
-	"\x02id\x18\x01 \x01(\tR\x02id\"\x1e\n" +
-	"\x1cOperationServiceStopResponse\"\x96\x01\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"9\n" +
+	"\x1cOperationServiceStopResponse\x12\x19\n" +
+	"\btoo_late\x18\x01 \x01(\tR\atooLate\"\x96\x01\n" +
 	"\x1bOperationServicePlanRequest\x125\n" +
 	"\bcommands\x18\x01 \x03(\v2\x19.heddle.v1.PlannedCommandR\bcommands\x12\x1b\n" +
 	"\tmax_cards\x18\x02 \x01(\x05R\bmaxCards\x12#\n" +
@@ -2835,7 +2850,7 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x05group\x18\x01 \x01(\x05R\x05group\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x03R\x04jobs\x12\x18\n" +
 	"\arepeats\x18\x03 \x01(\x03R\arepeats\x12,\n" +
-	"\x12only_after_failure\x18\x04 \x01(\bR\x10onlyAfterFailure*\xe4\x01\n" +
+	"\x12only_after_failure\x18\x04 \x01(\bR\x10onlyAfterFailure*\xf8\x01\n" +
 	"\x06Action\x12\x16\n" +
 	"\x12ACTION_UNSPECIFIED\x10\x00\x12\x10\n" +
 	"\fACTION_RETRY\x10\x01\x12\x11\n" +
@@ -2848,7 +2863,8 @@ const file_heddle_v1_operation_proto_rawDesc = "" +
 	"\x11ACTION_RETRY_FROM\x10\b\x12\x10\n" +
 	"\fACTION_RERUN\x10\t\x12\x0f\n" +
 	"\vACTION_MOVE\x10\n" +
-	"2\x9e\x05\n" +
+	"\x12\x12\n" +
+	"\x0eACTION_GIVE_UP\x10\v2\x9e\x05\n" +
 	"\x10OperationService\x12_\n" +
 	"\x05Count\x12'.heddle.v1.OperationServiceCountRequest\x1a(.heddle.v1.OperationServiceCountResponse\"\x03\x90\x02\x01\x12W\n" +
 	"\x04Plan\x12&.heddle.v1.OperationServicePlanRequest\x1a'.heddle.v1.OperationServicePlanResponse\x12b\n" +

@@ -424,6 +424,7 @@ type JobServiceRetryWithRequest struct {
 	Note string `protobuf:"bytes,5,opt,name=note,proto3" json:"note,omitempty"`
 	// As in RetryRequest.
 	Despite       []string `protobuf:"bytes,6,rep,name=despite,proto3" json:"despite,omitempty"`
+	RequestId     string   `protobuf:"bytes,7,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -500,14 +501,24 @@ func (x *JobServiceRetryWithRequest) GetDespite() []string {
 	return nil
 }
 
+func (x *JobServiceRetryWithRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
 type JobServiceRetryWithResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// As in RetryResponse.
 	Notes []string `protobuf:"bytes,1,rep,name=notes,proto3" json:"notes,omitempty"`
 	// As in Plan.
 	RecipientWarnings []string `protobuf:"bytes,2,rep,name=recipient_warnings,json=recipientWarnings,proto3" json:"recipient_warnings,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// As in RetryResponse.
+	Duplicate     bool `protobuf:"varint,3,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
+	Paused        bool `protobuf:"varint,4,opt,name=paused,proto3" json:"paused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JobServiceRetryWithResponse) Reset() {
@@ -552,6 +563,20 @@ func (x *JobServiceRetryWithResponse) GetRecipientWarnings() []string {
 		return x.RecipientWarnings
 	}
 	return nil
+}
+
+func (x *JobServiceRetryWithResponse) GetDuplicate() bool {
+	if x != nil {
+		return x.Duplicate
+	}
+	return false
+}
+
+func (x *JobServiceRetryWithResponse) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
 }
 
 type JobServiceGetRequest struct {
@@ -2260,17 +2285,21 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\x19QueueServicePauseResponse\"1\n" +
 	"\x19QueueServiceResumeRequest\x12\x14\n" +
 	"\x05queue\x18\x01 \x01(\tR\x05queue\"\x1c\n" +
-	"\x1aQueueServiceResumeResponse\"\xa1\x01\n" +
+	"\x1aQueueServiceResumeResponse\"\xc0\x01\n" +
 	"\x1aJobServiceRetryWithRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04args\x18\x02 \x01(\fR\x04args\x12\x1b\n" +
 	"\targs_json\x18\x03 \x01(\tR\bargsJson\x12\x14\n" +
 	"\x05fresh\x18\x04 \x01(\bR\x05fresh\x12\x12\n" +
 	"\x04note\x18\x05 \x01(\tR\x04note\x12\x18\n" +
-	"\adespite\x18\x06 \x03(\tR\adespite\"b\n" +
+	"\adespite\x18\x06 \x03(\tR\adespite\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\a \x01(\tR\trequestId\"\x98\x01\n" +
 	"\x1bJobServiceRetryWithResponse\x12\x14\n" +
 	"\x05notes\x18\x01 \x03(\tR\x05notes\x12-\n" +
-	"\x12recipient_warnings\x18\x02 \x03(\tR\x11recipientWarnings\"&\n" +
+	"\x12recipient_warnings\x18\x02 \x03(\tR\x11recipientWarnings\x12\x1c\n" +
+	"\tduplicate\x18\x03 \x01(\bR\tduplicate\x12\x16\n" +
+	"\x06paused\x18\x04 \x01(\bR\x06paused\"&\n" +
 	"\x14JobServiceGetRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"9\n" +
 	"\x15JobServiceGetResponse\x12 \n" +

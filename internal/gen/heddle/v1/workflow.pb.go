@@ -4018,7 +4018,11 @@ type CancelResponse struct {
 	// stuck after this request, JobService.Explain reports it.
 	Waiting string `protobuf:"bytes,2,opt,name=waiting,proto3" json:"waiting,omitempty"`
 	// Human-readable warnings, for example that a run is queued behind the unique key of this run, and will start next.
-	Notes         []string `protobuf:"bytes,3,rep,name=notes,proto3" json:"notes,omitempty"`
+	Notes []string `protobuf:"bytes,3,rep,name=notes,proto3" json:"notes,omitempty"`
+	// Set if there was nothing left to cancel. It says why, such as "it had already succeeded".
+	TooLate string `protobuf:"bytes,4,opt,name=too_late,json=tooLate,proto3" json:"too_late,omitempty"`
+	// The number of running jobs that this request has asked to stop. They may still succeed.
+	RunningJobs   int32 `protobuf:"varint,5,opt,name=running_jobs,json=runningJobs,proto3" json:"running_jobs,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4074,6 +4078,20 @@ func (x *CancelResponse) GetNotes() []string {
 	return nil
 }
 
+func (x *CancelResponse) GetTooLate() string {
+	if x != nil {
+		return x.TooLate
+	}
+	return ""
+}
+
+func (x *CancelResponse) GetRunningJobs() int32 {
+	if x != nil {
+		return x.RunningJobs
+	}
+	return 0
+}
+
 type RetryRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
@@ -4119,7 +4137,10 @@ type RetryRequest struct {
 	// The error then has the missing values in the header Heddle-Despite, percent-encoded and separated by commas.
 	Despite []string `protobuf:"bytes,14,rep,name=despite,proto3" json:"despite,omitempty"`
 	// Set if a job's handler makes the call. That job needs no entry in `despite`.
-	Lease         *LeaseRef `protobuf:"bytes,15,opt,name=lease,proto3" json:"lease,omitempty"`
+	Lease *LeaseRef `protobuf:"bytes,15,opt,name=lease,proto3" json:"lease,omitempty"`
+	// An optional UUID that the caller chooses for this request. Once the request has taken effect, sending it again with
+	// the same ID changes nothing, so it is safe to do so after a lost response.
+	RequestId     string `protobuf:"bytes,16,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4259,6 +4280,13 @@ func (x *RetryRequest) GetLease() *LeaseRef {
 	return nil
 }
 
+func (x *RetryRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
 type RerunRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	WorkflowId string                 `protobuf:"bytes,1,opt,name=workflow_id,json=workflowId,proto3" json:"workflow_id,omitempty"`
@@ -4280,7 +4308,9 @@ type RerunRequest struct {
 	// If true, a job is omitted if a dependent job in its own batch, or a job that it added, has had an attempt, or if
 	// one of them was cancelled. If nothing follows the job in that batch, later work counts instead, unless `only` is set. A
 	// batch is omitted if any of its jobs has had an attempt.
-	Unstarted     bool `protobuf:"varint,9,opt,name=unstarted,proto3" json:"unstarted,omitempty"`
+	Unstarted bool `protobuf:"varint,9,opt,name=unstarted,proto3" json:"unstarted,omitempty"`
+	// As in RetryRequest.
+	RequestId     string `protobuf:"bytes,10,opt,name=request_id,json=requestId,proto3" json:"request_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4378,6 +4408,13 @@ func (x *RerunRequest) GetUnstarted() bool {
 	return false
 }
 
+func (x *RerunRequest) GetRequestId() string {
+	if x != nil {
+		return x.RequestId
+	}
+	return ""
+}
+
 type RerunResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of jobs that will run again, not counting any jobs that they will add.
@@ -4386,8 +4423,11 @@ type RerunResponse struct {
 	Notes []string `protobuf:"bytes,2,rep,name=notes,proto3" json:"notes,omitempty"`
 	// As in Plan.
 	RecipientWarnings []string `protobuf:"bytes,3,rep,name=recipient_warnings,json=recipientWarnings,proto3" json:"recipient_warnings,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// As in RetryResponse.
+	Duplicate     bool `protobuf:"varint,4,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
+	Paused        bool `protobuf:"varint,5,opt,name=paused,proto3" json:"paused,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RerunResponse) Reset() {
@@ -4441,6 +4481,20 @@ func (x *RerunResponse) GetRecipientWarnings() []string {
 	return nil
 }
 
+func (x *RerunResponse) GetDuplicate() bool {
+	if x != nil {
+		return x.Duplicate
+	}
+	return false
+}
+
+func (x *RerunResponse) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
+}
+
 type RetryResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of jobs that will run again.
@@ -4450,7 +4504,11 @@ type RetryResponse struct {
 	Notes []string `protobuf:"bytes,2,rep,name=notes,proto3" json:"notes,omitempty"`
 	// One result for each distinct node of the request, if it has `other_nodes`. The call itself fails only if all of
 	// the nodes are rejected.
-	Results       []*RetryResult `protobuf:"bytes,3,rep,name=results,proto3" json:"results,omitempty"`
+	Results []*RetryResult `protobuf:"bytes,3,rep,name=results,proto3" json:"results,omitempty"`
+	// True if an earlier request with the same request_id has taken effect. The other fields are then unset.
+	Duplicate bool `protobuf:"varint,4,opt,name=duplicate,proto3" json:"duplicate,omitempty"`
+	// True if the run is paused, so that the jobs do not start until it is resumed.
+	Paused        bool `protobuf:"varint,5,opt,name=paused,proto3" json:"paused,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4504,6 +4562,20 @@ func (x *RetryResponse) GetResults() []*RetryResult {
 		return x.Results
 	}
 	return nil
+}
+
+func (x *RetryResponse) GetDuplicate() bool {
+	if x != nil {
+		return x.Duplicate
+	}
+	return false
+}
+
+func (x *RetryResponse) GetPaused() bool {
+	if x != nil {
+		return x.Paused
+	}
+	return false
 }
 
 type RetryResult struct {
@@ -5492,7 +5564,9 @@ func (x *GiveUpRequest) GetNote() string {
 }
 
 type GiveUpResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Human-readable warnings: that the node has not failed, or that its run is still on hold.
+	Notes         []string `protobuf:"bytes,1,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5525,6 +5599,13 @@ func (x *GiveUpResponse) ProtoReflect() protoreflect.Message {
 // Deprecated: Use GiveUpResponse.ProtoReflect.Descriptor instead.
 func (*GiveUpResponse) Descriptor() ([]byte, []int) {
 	return file_heddle_v1_workflow_proto_rawDescGZIP(), []int{62}
+}
+
+func (x *GiveUpResponse) GetNotes() []string {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
 }
 
 type LeaveOutRequest struct {
@@ -6547,11 +6628,13 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x14\n" +
 	"\x05force\x18\x03 \x01(\bR\x05force\x12\x12\n" +
 	"\x04node\x18\x04 \x01(\x05R\x04node\x12\x12\n" +
-	"\x04note\x18\x05 \x01(\tR\x04note\"g\n" +
+	"\x04note\x18\x05 \x01(\tR\x04note\"\xa5\x01\n" +
 	"\x0eCancelResponse\x12%\n" +
 	"\x0estopping_flows\x18\x01 \x01(\x05R\rstoppingFlows\x12\x18\n" +
 	"\awaiting\x18\x02 \x01(\tR\awaiting\x12\x14\n" +
-	"\x05notes\x18\x03 \x03(\tR\x05notes\"\xd0\x03\n" +
+	"\x05notes\x18\x03 \x03(\tR\x05notes\x12\x19\n" +
+	"\btoo_late\x18\x04 \x01(\tR\atooLate\x12!\n" +
+	"\frunning_jobs\x18\x05 \x01(\x05R\vrunningJobs\"\xef\x03\n" +
 	"\fRetryRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +
@@ -6572,7 +6655,9 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\rskip_resolved\x18\f \x01(\bR\fskipResolved\x12'\n" +
 	"\x0finclude_omitted\x18\r \x01(\bR\x0eincludeOmitted\x12\x18\n" +
 	"\adespite\x18\x0e \x03(\tR\adespite\x12)\n" +
-	"\x05lease\x18\x0f \x01(\v2\x13.heddle.v1.LeaseRefR\x05lease\"\xef\x01\n" +
+	"\x05lease\x18\x0f \x01(\v2\x13.heddle.v1.LeaseRefR\x05lease\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\x10 \x01(\tR\trequestId\"\x8e\x02\n" +
 	"\fRerunRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x12\n" +
@@ -6584,15 +6669,22 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\vother_nodes\x18\a \x03(\x05R\n" +
 	"otherNodes\x12\x12\n" +
 	"\x04only\x18\b \x01(\bR\x04only\x12\x1c\n" +
-	"\tunstarted\x18\t \x01(\bR\tunstarted\"h\n" +
+	"\tunstarted\x18\t \x01(\bR\tunstarted\x12\x1d\n" +
+	"\n" +
+	"request_id\x18\n" +
+	" \x01(\tR\trequestId\"\x9e\x01\n" +
 	"\rRerunResponse\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x05R\x04jobs\x12\x14\n" +
 	"\x05notes\x18\x02 \x03(\tR\x05notes\x12-\n" +
-	"\x12recipient_warnings\x18\x03 \x03(\tR\x11recipientWarnings\"k\n" +
+	"\x12recipient_warnings\x18\x03 \x03(\tR\x11recipientWarnings\x12\x1c\n" +
+	"\tduplicate\x18\x04 \x01(\bR\tduplicate\x12\x16\n" +
+	"\x06paused\x18\x05 \x01(\bR\x06paused\"\xa1\x01\n" +
 	"\rRetryResponse\x12\x12\n" +
 	"\x04jobs\x18\x01 \x01(\x05R\x04jobs\x12\x14\n" +
 	"\x05notes\x18\x02 \x03(\tR\x05notes\x120\n" +
-	"\aresults\x18\x03 \x03(\v2\x16.heddle.v1.RetryResultR\aresults\"i\n" +
+	"\aresults\x18\x03 \x03(\v2\x16.heddle.v1.RetryResultR\aresults\x12\x1c\n" +
+	"\tduplicate\x18\x04 \x01(\bR\tduplicate\x12\x16\n" +
+	"\x06paused\x18\x05 \x01(\bR\x06paused\"i\n" +
 	"\vRetryResult\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x12\n" +
 	"\x04jobs\x18\x02 \x01(\x05R\x04jobs\x12\x18\n" +
@@ -6687,8 +6779,9 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"workflowId\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\tR\x04path\x12\x12\n" +
 	"\x04node\x18\x03 \x01(\x05R\x04node\x12\x12\n" +
-	"\x04note\x18\x04 \x01(\tR\x04note\"\x10\n" +
-	"\x0eGiveUpResponse\"\xa3\x01\n" +
+	"\x04note\x18\x04 \x01(\tR\x04note\"&\n" +
+	"\x0eGiveUpResponse\x12\x14\n" +
+	"\x05notes\x18\x01 \x03(\tR\x05notes\"\xa3\x01\n" +
 	"\x0fLeaveOutRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x14\n" +

@@ -442,8 +442,13 @@ export interface Job {
   /** The number of attempts counted so far, including those before a manual retry. */
   attempt?: number;
   maxAttempts?: number;
+  /**
+   * When the job was submitted, or added to its run. Unset if release 0.10.0 or earlier has added it. The calls of a
+   * flow have the time of their run.
+   */
   createdAt?: Timestamp;
   runAt?: Timestamp;
+  /** When the latest attempt started. For a wait node, only JobService.Get sets it, to when the wait began, if that is known. */
   startedAt?: Timestamp;
   finishedAt?: Timestamp;
   worker?: string;
@@ -910,6 +915,7 @@ export interface JobServiceRetryWithRequest {
   note?: string;
   /** As in RetryRequest. */
   despite?: string[];
+  requestId?: string;
 }
 
 export interface JobServiceRetryWithResponse {
@@ -917,6 +923,9 @@ export interface JobServiceRetryWithResponse {
   notes?: string[];
   /** As in Plan. */
   recipientWarnings?: string[];
+  /** As in RetryResponse. */
+  duplicate?: boolean;
+  paused?: boolean;
 }
 
 export interface JobServiceGetRequest {
@@ -1485,18 +1494,25 @@ export interface PathStep {
   /** The total run time of the job's earlier attempts, without those that precede its latest rerun. */
   earlierAttempts?: Duration;
   /**
-   * The part of the time between the previous job on the path and this job's completion that does not count toward the
-   * run's duration.
+   * The time since the previous step is divided into `idle`, which does not count toward the run's duration, `ran`, in
+   * which the job's attempts were running, and `waited`. `ran` and `waited` of all steps add up to the run's duration.
    */
   idle?: Duration;
+  ran?: Duration;
+  waited?: Duration;
+  /**
+   * The part of the run's duration that is attributed to this step. It is usually the sum of `ran` and `waited`. If the
+   * jobs of a batch have mostly waited to start, as in a long queue, the batch has all of their time, and they have none.
+   */
+  share?: Duration;
   /** As in Job. */
   batchPath?: string;
 }
 
 export interface CriticalPathResponse {
-  /** The nodes on the path, from first to last. */
+  /** The nodes on the path, from first to last. Nodes that were skipped or cancelled before their turn are omitted. */
   steps?: PathStep[];
-  /** True if the path has more than 1,000 steps. Only the latest steps are then returned. */
+  /** True if the path is too long, with more than 1,000 steps. Only the latest steps are then returned. */
   more?: boolean;
 }
 
@@ -1528,7 +1544,10 @@ export interface TimelineRow {
   group?: number;
   firstStart?: Timestamp;
   lastEnd?: Timestamp;
-  /** The number of jobs that were running, and the number that failed, in each time bucket. */
+  /**
+   * The number of jobs that were running, and the number that failed, in each time bucket. A wait node, such as a
+   * sleep, counts as running while it waits.
+   */
   running?: number[];
   failed?: number[];
   jobs?: number;
@@ -1546,8 +1565,8 @@ export interface Span {
   /** Unset if the span is still in progress. */
   to?: Timestamp;
   /**
-   * The span type: "waiting" (due but not running), "delayed" (until run_at), "attempt", or "dismissed" (the moment at
-   * which someone dismissed the job).
+   * The span type: "waiting" (due but not running, or the whole time of a wait node), "delayed" (until run_at),
+   * "attempt", or "dismissed" (the moment at which someone dismissed the job).
    */
   what?: string;
   /** The attempt's status: a value of Attempt.how, or "succeeded", "failed", "cancelled" or "running". */
@@ -2294,6 +2313,10 @@ export interface CancelResponse {
   waiting?: string;
   /** Human-readable warnings, for example that a run is queued behind the unique key of this run, and will start next. */
   notes?: string[];
+  /** Set if there was nothing left to cancel. It says why, such as "it had already succeeded". */
+  tooLate?: string;
+  /** The number of running jobs that this request has asked to stop. They may still succeed. */
+  runningJobs?: number;
 }
 
 export interface RetryRequest {
@@ -2357,6 +2380,11 @@ export interface RetryRequest {
   despite?: string[];
   /** Set if a job's handler makes the call. That job needs no entry in `despite`. */
   lease?: LeaseRef;
+  /**
+   * An optional UUID that the caller chooses for this request. Once the request has taken effect, sending it again with
+   * the same ID changes nothing, so it is safe to do so after a lost response.
+   */
+  requestId?: string;
 }
 
 export interface RerunRequest {
@@ -2386,6 +2414,8 @@ export interface RerunRequest {
    * batch is omitted if any of its jobs has had an attempt.
    */
   unstarted?: boolean;
+  /** As in RetryRequest. */
+  requestId?: string;
 }
 
 export interface RerunResponse {
@@ -2395,6 +2425,9 @@ export interface RerunResponse {
   notes?: string[];
   /** As in Plan. */
   recipientWarnings?: string[];
+  /** As in RetryResponse. */
+  duplicate?: boolean;
+  paused?: boolean;
 }
 
 export interface RetryResponse {
@@ -2410,6 +2443,10 @@ export interface RetryResponse {
    * the nodes are rejected.
    */
   results?: RetryResult[];
+  /** True if an earlier request with the same request_id has taken effect. The other fields are then unset. */
+  duplicate?: boolean;
+  /** True if the run is paused, so that the jobs do not start until it is resumed. */
+  paused?: boolean;
 }
 
 export interface RetryResult {
@@ -2584,6 +2621,8 @@ export interface GiveUpRequest {
 }
 
 export interface GiveUpResponse {
+  /** Human-readable warnings: that the node has not failed, or that its run is still on hold. */
+  notes?: string[];
 }
 
 export interface LeaveOutRequest {
@@ -4839,7 +4878,7 @@ export interface LimitServiceResourcesResponse {
   resources?: Resource[];
 }
 
-export type Action = "ACTION_UNSPECIFIED" | "ACTION_RETRY" | "ACTION_CANCEL" | "ACTION_DISMISS" | "ACTION_DELETE" | "ACTION_RUN_NOW" | "ACTION_DISMISS_MARK" | "ACTION_POST" | "ACTION_RETRY_FROM" | "ACTION_RERUN" | "ACTION_MOVE";
+export type Action = "ACTION_UNSPECIFIED" | "ACTION_RETRY" | "ACTION_CANCEL" | "ACTION_DISMISS" | "ACTION_DELETE" | "ACTION_RUN_NOW" | "ACTION_DISMISS_MARK" | "ACTION_POST" | "ACTION_RETRY_FROM" | "ACTION_RERUN" | "ACTION_MOVE" | "ACTION_GIVE_UP";
 
 /** Move is the destination of ACTION_MOVE. Set `queue`, `priority` or both; the jobs keep their value of the other. */
 export interface Move {
@@ -5142,6 +5181,8 @@ export interface OperationServiceStopRequest {
 }
 
 export interface OperationServiceStopResponse {
+  /** Set if the operation had finished before it could be stopped. */
+  tooLate?: string;
 }
 
 export interface OperationServicePlanRequest {
