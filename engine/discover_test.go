@@ -199,18 +199,28 @@ func TestDiscoverRefusals(t *testing.T) {
 }
 
 // Where replicas cannot call each other, all take submissions and show them, jobs run
-// where the worker is, and the others say why they cannot cancel.
+// where the worker is, and the others say why they cannot take commands.
 func TestReplicasOnIslands(t *testing.T) {
 	t.Parallel()
 	all := replicas(t, enginetest.Database(t), 2)
 	for _, e := range all {
-		e.replicaListener.Close()
+		forReplicas := e.server.httpServers[len(e.server.httpServers)-1]
+		forReplicas.Close() // with its open connections
 	}
-	island := all[1]
-	await.Until(t, "it is known to be cut off", func() bool {
-		island.cluster.Peers().Transport().CloseIdleConnections()
-		p, _ := island.cluster.Leadership().Leader()
-		return p.Unreachable
+	// If the leader had called the other replica just before, that one counts as better placed, and takes the seat.
+	// So either of them can be the island. The command has no effect if it arrives at a leader.
+	var island *Engine
+	await.NoError(t, "a replica says that it is cut off", func() error {
+		island = all[1]
+		if island.isDispatching() {
+			island = all[0]
+		}
+		queues := heddlev1connect.NewQueueServiceClient(island.HTTPClient(), "http://engine")
+		_, err := queues.Resume(t.Context(), connect.NewRequest(&heddlev1.QueueServiceResumeRequest{Queue: "default"}))
+		if err == nil || !strings.Contains(err.Error(), "cannot reach the leader") {
+			return errors.Join(errors.New("the command has another result"), err)
+		}
+		return nil
 	})
 	echo := heddle.NewKind[int, int]("echo")
 	run, err := inside(t, island).Submit(t.Context(), echo.Job(7))
@@ -220,16 +230,14 @@ func TestReplicasOnIslands(t *testing.T) {
 	if _, err := inside(t, island).Run(run.ID()).Get(t.Context()); err != nil {
 		t.Errorf("it does not show what it has taken: %v", err)
 	}
-	queues := heddlev1connect.NewQueueServiceClient(island.HTTPClient(), "http://engine")
-	if _, err := queues.Pause(t.Context(), connect.NewRequest(&heddlev1.QueueServicePauseRequest{Queue: "default"})); err == nil || !strings.Contains(err.Error(), "cannot reach the leader") {
-		t.Errorf("a pause where the leader cannot be called: %v", err)
-	}
 	ctx, stop := context.WithCancel(t.Context())
 	w := heddle.NewWorker(inside(t, island), heddle.WorkerConfig{Logger: island.log})
 	echo.Handle(w, func(_ context.Context, n int) (int, error) { return n, nil })
 	done := make(chan error)
 	go func() { done <- w.Run(ctx) }()
-	if _, err := run.Wait(t.Context()); err != nil {
+	patient, cancel := context.WithTimeout(t.Context(), await.Patience)
+	defer cancel()
+	if _, err := run.Wait(patient); err != nil {
 		t.Error(err)
 	}
 	stop()
