@@ -30,6 +30,7 @@ import (
 	"github.com/heddle-io/heddle/internal/test/installed"
 	"github.com/heddle-io/heddle/internal/test/rounds"
 	"github.com/heddle-io/heddle/test/harness"
+	"github.com/heddle-io/heddle/test/internal/rig"
 )
 
 // outside is a name of this machine that the browser does not know as one.
@@ -48,6 +49,7 @@ var chromium struct {
 }
 
 func TestMain(m *testing.M) {
+	rig.Main(nil)
 	// Tabs keep the processors busy: more at once only make each other wait.
 	if err := flag.Set("test.parallel", "2"); err != nil {
 		panic(err) // the package testing has lost a flag

@@ -76,12 +76,14 @@ type Config struct {
 // ErrOtherLeader refuses a call that was forwarded to an engine that does not lead either.
 var ErrOtherLeader = errors.New("another node leads the cluster")
 
+// ErrLeaderChanged is the cause with which a call is cancelled, so that its caller repeats it at the new leader.
+var ErrLeaderChanged = errors.New("another node has become the leader")
+
 var (
 	errNoLeader          = errors.New("the cluster has no leader right now; try again in a moment")
 	errLeaderUnreachable = errors.New("this engine cannot reach the leader, which must handle this request; call another engine")
 	errConnectionLost    = errors.New("lost the connection to the leader during the call, which may or may not have taken effect")
 	errLeaderTooOld      = errors.New("the leader runs an earlier release")
-	errLeaderChanged     = errors.New("another node has become the leader")
 )
 
 // Handler decides for each call whether this engine answers it, or the leader.
@@ -144,10 +146,11 @@ func (h *Handler) serveByLeader(w http.ResponseWriter, r *http.Request, servedBy
 		otherLeads := leader.ForwardURL() != ""
 		switch {
 		case leader.Ready, leader.Leads && isHeartbeat:
-			h.serveAsLeader(w, r, servedBy, leader)
+			tellMembers(w, servedBy, leader)
+			h.serveHere(w, r, leader, changed)
 			return
 		case servedBy == PreferLeader && (!otherLeads || wasForwarded):
-			h.local.ServeHTTP(w, r)
+			h.serveHere(w, r, leader, changed)
 			return
 		case otherLeads && wasForwarded:
 			// The sender has not heard of the new leader yet. A call is forwarded only once, or
@@ -174,7 +177,7 @@ func (h *Handler) serveByLeader(w http.ResponseWriter, r *http.Request, servedBy
 			}
 			if servedBy == PreferLeader && h.leavesViewsToLeader() {
 				r.Body = io.NopCloser(bytes.NewReader(body))
-				h.local.ServeHTTP(w, r)
+				h.serveHere(w, r, leader, changed)
 				return
 			}
 		}
@@ -188,13 +191,11 @@ func (h *Handler) serveByLeader(w http.ResponseWriter, r *http.Request, servedBy
 	}
 }
 
-// serveAsLeader answers a call at this engine. A worker also learns the addresses of all engines,
-// so that it can turn to another one if this one fails.
-func (h *Handler) serveAsLeader(w http.ResponseWriter, r *http.Request, servedBy ServedBy, leader *LeaderLocation) {
+// tellMembers gives a worker the addresses of all engines, so that it can turn to another one if this one fails.
+func tellMembers(w http.ResponseWriter, servedBy ServedBy, leader *LeaderLocation) {
 	if servedBy == LeaderRepeatable && leader.Members != "" {
 		w.Header().Set(header.Members, leader.Members)
 	}
-	h.local.ServeHTTP(w, r)
 }
 
 // refuse answers with "unavailable" a call that has had no effect, and tells the caller to try again.

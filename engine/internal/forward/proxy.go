@@ -48,7 +48,7 @@ func (h *Handler) tryForward(w http.ResponseWriter, r *http.Request, body []byte
 	if servedBy != LeaderOnly && leader.Term != nil {
 		// A leader that hangs keeps its connections open. A call that is safe to repeat stops
 		// waiting for it as soon as another engine leads.
-		stop := context.AfterFunc(leader.Term, func() { cancel(errLeaderChanged) })
+		stop := context.AfterFunc(leader.Term, func() { cancel(ErrLeaderChanged) })
 		defer stop()
 	}
 

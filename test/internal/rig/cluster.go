@@ -12,6 +12,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/engine"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/test/await"
@@ -34,6 +35,8 @@ type Cluster struct {
 	Migrate bool
 	// Retention is that of runs and of the audit. If 0, the defaults apply.
 	Retention time.Duration
+	// Anonymous is the role of callers behind an HTTP proxy. A Node.Program always makes them admins.
+	Anonymous engine.Role
 
 	Nodes []*Node
 	http  *http.Client
@@ -102,7 +105,7 @@ func (c *Cluster) URLs() []string {
 
 // Start starts the process of a node.
 func (c *Cluster) Start(n *Node) error {
-	config := EngineConfig{Postgres: c.Postgres, Listen: n.Listen, TTL: c.TTL, ID: n.ID, Advertise: n.address, SkipMigrate: !c.Migrate, Adopt: c.Adopt, Retention: c.Retention}
+	config := EngineConfig{Postgres: c.Postgres, Listen: n.Listen, TTL: c.TTL, ID: n.ID, Advertise: n.address, SkipMigrate: !c.Migrate, Adopt: c.Adopt, Retention: c.Retention, Anonymous: c.Anonymous}
 	if c.Discover {
 		config.Discover = n.members
 	} else {

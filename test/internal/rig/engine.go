@@ -21,6 +21,7 @@ type EngineConfig struct {
 	Postgres, Dir, Listen string
 	TTL                   time.Duration // of the sessions
 	Retention             time.Duration // of runs and of the audit; if 0, the defaults apply
+	Anonymous             engine.Role   // of callers behind a proxy
 
 	// For a node of several.
 	ID, Advertise string
@@ -65,7 +66,7 @@ func playEngine(config func(any) error) error {
 	}
 	e.Discover, e.DiscoverListen = c.Discover != "", c.Discover
 	e.Retention, e.AuditRetention = cmp.Or(c.Retention, e.Retention), cmp.Or(c.Retention, e.AuditRetention)
-	e.SkipMigrate, e.Adopt = c.SkipMigrate, c.Adopt
+	e.SkipMigrate, e.Adopt, e.Anonymous = c.SkipMigrate, c.Adopt, c.Anonymous
 	e.Logger = slog.New(slog.NewTextHandler(os.Stderr, nil))
 	e.Fatal = func(err error) { fail(err) }
 	running, err := engine.New(e)
