@@ -79,17 +79,23 @@ SELECT n.node::int4 AS node, n.route::int4 AS route FROM (
 SELECT w.* FROM workflows w WHERE w.id = ANY(@ids::uuid[]) AND w.outcome + 0 IN (OutcomeNone(), OutcomeFailed()) AND w.flags & FlagFlow() = 0;
 
 -- name: PlannedJobsByRange :many
--- Counts the finished jobs that some selections match, by range of numbers as in GroupCounts. See model.JobSelection.
+-- Counts the jobs that some selections match, by range of numbers as in GroupCounts. See model.JobSelection.
 SELECT width_bucket(s.node, @range_starts::int4[]) AS range, s.after_failure::bool AS after_failure, count(*) AS jobs,
        count(*) FILTER (WHERE s.has_succeeded) AS succeeded
   FROM (SELECT f.node, bool_and(r.after_failure) AS after_failure, bool_or(f.outcome = OutcomeSucceeded() AND f.route > 0) AS has_succeeded
           FROM (SELECT unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi, unnest(@batches::int4[]) AS batch,
-                       unnest(@restarts::bool[]) AS restarts, unnest(@after_failures::bool[]) AS after_failure) r
+                       unnest(@restarts::bool[]) AS restarts, unnest(@after_failures::bool[]) AS after_failure,
+                       unnest(@waitings::bool[]) AS waiting) r
          CROSS JOIN LATERAL (
-            SELECT i.node, i.outcome, i.route FROM finished_jobs i
+            (SELECT i.node, i.outcome, i.route FROM finished_jobs i
              WHERE i.workflow_id = @id AND i.node BETWEEN r.lo AND r.hi AND coalesce(i.flags, 0) & FlagLeftOut() = 0
                AND (r.batch < 0 OR i.batch = r.batch AND i.node NOT IN (SELECT unnest(@decided::int4[])))
-               AND (r.restarts OR i.outcome + 0 <> OutcomeSucceeded() AND coalesce(i.flags, 0) & FlagSelfSkipped() = 0) OFFSET 0) f
+               AND (r.restarts OR i.outcome + 0 <> OutcomeSucceeded() AND coalesce(i.flags, 0) & FlagSelfSkipped() = 0)
+               AND (NOT r.waiting OR i.flags & FlagStopped() <> 0 AND i.node NOT IN (SELECT unnest(@planned::int4[]))) OFFSET 0)
+            UNION ALL
+            (SELECT j.node, 0::int2, j.route FROM jobs j
+              WHERE r.waiting AND j.workflow_id = @id AND j.node BETWEEN r.lo AND r.hi AND j.state + 0 = StateBlocked()
+                AND coalesce(j.flags, 0) & (FlagLeftOut() | FlagCall() | FlagParked()) = 0 OFFSET 0)) f
          GROUP BY 1) s
  GROUP BY 1, 2;
 

@@ -32,7 +32,7 @@ func (s *operationService) Plan(ctx context.Context, req *connect.Request[heddle
 		plan := &model.Plan{}
 		err := s.planCommand(ctx, plan, command)
 		var cards []*heddlev1.PlannedCard
-		if err == nil && plan.Preview != nil && req.Msg.GetMaxCards() > 0 {
+		if err == nil && plan.Preview != nil && (req.Msg.GetMaxCards() > 0 || plan.Preview.HasWaitingWork()) {
 			cards, err = s.workflows.views.PlannedCards(ctx, plan.Preview, req.Msg)
 		}
 		if err == nil && plan.Preview != nil && plan.Preview.HasBlocked && !plan.Preview.MayShrink {
@@ -59,6 +59,9 @@ func (s *operationService) Plan(ctx context.Context, req *connect.Request[heddle
 		if plan != nil {
 			res.Plans[i].Notes = plan.Notes()
 			res.Plans[i].Summary = summaryOf(commands[i], plan, res.Plans[i].GetCards())
+		}
+		if req.Msg.GetMaxCards() == 0 { // the cards were counted only for the summary
+			res.Plans[i].Cards = nil
 		}
 	}
 	return connect.NewResponse(res), nil

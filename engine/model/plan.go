@@ -84,6 +84,10 @@ type Plan struct {
 	// StillStarting are the continuations that a cancel of a part of their run would not stop.
 	StillStarting Names
 
+	// SkippedHeldJobs counts the jobs that a give-up would skip. SkipsUncountedJobs is set instead if the run could not be simulated.
+	SkippedHeldJobs    int64
+	SkipsUncountedJobs bool
+
 	// EndsSleep is true if a sleep would end before its time. StartingEarly are its continuations.
 	EndsSleep     bool
 	StartingEarly Names
@@ -298,8 +302,12 @@ func (p *Plan) Notes() []string {
 			"If they run, these jobs would get no result: %s. "+
 			`To provide a result, use "heddle dismiss --result" for a single job.`, p.ReadersOfZero))
 	}
+	noteCount(p.SkippedHeldJobs, "job", "%s that waited for a repair would be skipped.")
+	if p.SkipsUncountedJobs {
+		notes = append(notes, "All jobs that need this work to succeed would be skipped.")
+	}
 	if len(p.StillStarting) > 0 {
-		notes = append(notes, fmt.Sprintf("These downstream jobs do not need the cancelled work to succeed, so they would still start: %s. To stop them too, cancel them first, or cancel the whole run.", p.StillStarting))
+		notes = append(notes, fmt.Sprintf("These downstream jobs do not need this work to succeed, so they would still start: %s. To stop them too, cancel them first, or cancel the whole run.", p.StillStarting))
 	}
 	notes = append(notes, p.Queued.Notes()...)
 	if p.EndsSleep {

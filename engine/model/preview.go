@@ -1,13 +1,17 @@
 package model
 
-import "github.com/heddle-io/heddle/internal/uid"
+import (
+	"slices"
+
+	"github.com/heddle-io/heddle/internal/uid"
+)
 
 // Preview has the jobs that a retry or rerun of one run would start, so that they can be shown in its graph.
 type Preview struct {
 	Run uid.Workflow
-	// Jobs are those that the command resets itself.
+	// Jobs are those that the command resets itself. If the run was simulated, they include the held and stopped ones.
 	Jobs []PlannedJob
-	// Selections have the members of large batches, and the jobs that would be added again.
+	// Selections have the members of large batches, the jobs that would be added again, and otherwise the held and stopped ones.
 	Selections []JobSelection
 	// Decided are the nodes that the command handles or omits itself. A selection of a batch's members excludes them.
 	Decided []int32
@@ -18,6 +22,11 @@ type Preview struct {
 	// MayShrink is true if fewer jobs may run, because failures or cancellations that the command leaves can keep the blocked
 	// ones from running.
 	MayShrink bool
+}
+
+// HasWaitingWork reports whether a selection has held or stopped jobs.
+func (p *Preview) HasWaitingWork() bool {
+	return slices.ContainsFunc(p.Selections, func(s JobSelection) bool { return s.Waiting })
 }
 
 // PlannedJob is a job that would run.
@@ -37,9 +46,11 @@ type JobSelection struct {
 	// Restarts is true if jobs that have succeeded, or have skipped themselves, are selected too.
 	Restarts         bool
 	OnlyAfterFailure bool
+	// Waiting selects the blocked jobs and those that FailFast has stopped, instead of the finished ones.
+	Waiting bool
 }
 
-// Has reports whether a job in a batch lies within the selection.
+// Has reports whether a finished job in a batch lies within the selection.
 func (s JobSelection) Has(node, batch int32) bool {
-	return node >= s.Lo && node <= s.Hi && (s.Batch < 0 || s.Batch == batch)
+	return !s.Waiting && node >= s.Lo && node <= s.Hi && (s.Batch < 0 || s.Batch == batch)
 }

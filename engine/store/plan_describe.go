@@ -41,6 +41,22 @@ func (cmd *lockedCommand) describeCommand(c *command) error {
 		plan.Jobs, plan.Preview = int64(cmd.writer.revivedJobs), cmd.graph.preview()
 		if plan.UndoneFlows > 0 && plan.UndoneFlows == plan.Jobs {
 			*plan = model.Plan{WhyNoEffect: reasonAlreadyUndone}
+			return nil
+		}
+		sim, err := cmd.simulate()
+		if sim != nil {
+			refinePreview(plan.Preview, sim)
+		}
+		return err
+	case nameGiveUp:
+		plan.Jobs = 1
+		if was := cmd.graph.rows[cmd.node].before; was.Hold && was.Outcome == dag.Failed {
+			sim, err := cmd.simulate()
+			plan.SkipsUncountedJobs = sim == nil
+			if sim != nil {
+				plan.SkippedHeldJobs = sim.skipped
+			}
+			return err
 		}
 	case nameSkip:
 		plan.Jobs = int64(len(cmd.graph.events))

@@ -1,6 +1,9 @@
 package store
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 )
@@ -10,7 +13,7 @@ func (g *graph) preview() *model.Preview {
 	preview := &model.Preview{Run: g.id}
 	isSkipped := g.skipsAfterSuccess()
 	planned := map[dag.ID]model.PlannedJob{}
-	var leavesCancels bool
+	var leavesCancels, liftsHold bool
 	for i := range g.decision.Changes {
 		change := &g.decision.Changes[i]
 		node, was := &change.Node, g.rows[change.Node.ID].before
@@ -24,6 +27,10 @@ func (g *graph) preview() *model.Preview {
 		preview.HasBlocked = preview.HasBlocked || (change.Reset && node.State == dag.Blocked && !isSkipped(node.ID))
 		// Stopped members, and those that later steps reach, still count as cancelled although they will run.
 		leavesCancels = leavesCancels || (node.NumCancelled > node.NumStopped && !node.PendingReset.Exists())
+		liftsHold = liftsHold || (was.Hold && was.Outcome == dag.Failed && !node.StillFails())
+		if node.Cascade == dag.CascadeResume && g.outermostFlowOr(node.ID) == node.ID {
+			preview.Selections = append(preview.Selections, model.JobSelection{Lo: int32(node.Lo), Hi: int32(node.Hi), Batch: -1, Waiting: true})
+		}
 		switch shown := g.outermostFlowOr(node.ID); {
 		case hasLaterSteps && shown == node.ID:
 			preview.Selections = append(preview.Selections, model.JobSelection{
@@ -34,7 +41,10 @@ func (g *graph) preview() *model.Preview {
 			planned[shown] = model.PlannedJob{Node: int32(shown), IsFlow: g.rows[shown].before.Flow, HasSucceeded: hasSucceeded, OnlyAfterFailure: isSkipped(shown)}
 		}
 	}
-	preview.MayShrink = preview.HasBlocked && leavesCancels
+	if liftsHold {
+		preview.Selections = append(preview.Selections, model.JobSelection{Lo: 1, Hi: g.nextNode - 1, Batch: -1, Waiting: true})
+	}
+	preview.MayShrink = (preview.HasBlocked && leavesCancels) || preview.HasWaitingWork()
 	for _, job := range planned {
 		preview.Jobs = append(preview.Jobs, job)
 	}
@@ -48,6 +58,32 @@ func (g *graph) preview() *model.Preview {
 		preview.Decided = append(preview.Decided, int32(job.id))
 	}
 	return preview
+}
+
+// refinePreview replaces the estimates of a preview with the result of a simulation.
+func refinePreview(preview *model.Preview, sim *simulation) {
+	preview.Selections = slices.DeleteFunc(preview.Selections, func(s model.JobSelection) bool { return s.Waiting })
+	preview.HasBlocked, preview.MayShrink = false, false
+	started := maps.Clone(sim.runs)
+	maps.DeleteFunc(started, func(id dag.ID, _ bool) bool { return sim.runsAnyway[id] })
+	reset := preview.Jobs
+	preview.Jobs = nil
+	for _, job := range reset {
+		delete(started, dag.ID(job.Node))
+		switch {
+		case sim.runs[dag.ID(job.Node)]:
+			job.OnlyAfterFailure = false
+		case job.OnlyAfterFailure:
+		case job.HasSucceeded: // it counts among the repeats, because it runs once the other failures are repaired
+			preview.MayShrink = true
+		default:
+			continue
+		}
+		preview.Jobs = append(preview.Jobs, job)
+	}
+	for id := range started {
+		preview.Jobs = append(preview.Jobs, model.PlannedJob{Node: int32(id)})
+	}
 }
 
 // outermostFlowOr returns the outermost flow around a node, or the node itself if there is none.

@@ -12,28 +12,36 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// PlannedCards counts the jobs of a planned repair by the cards that Graph returns for the same options.
+// PlannedCards counts the jobs of a planned repair by the cards that Graph returns for the same options. If the request
+// asks for no cards, it counts all jobs on one card.
 func (v *Views) PlannedCards(ctx context.Context, preview *model.Preview, req *heddlev1.OperationServicePlanRequest) ([]*heddlev1.PlannedCard, error) {
-	shown, err := v.loadShownCards(ctx, preview.Run, &heddlev1.GraphRequest{MaxCards: req.GetMaxCards(), HideReplaced: true, MergeBatches: req.GetMergeBatches()})
-	if err != nil {
-		return nil, err
+	cards := make(plannedCards, 1)
+	params := db.PlannedJobsByRangeParams{ID: preview.Run, RangeStarts: []int32{0}, Decided: preview.Decided}
+	cardOfNode, cardOfRange := func(int32) int32 { return 0 }, func(int) int32 { return 0 }
+	if req.GetMaxCards() > 0 {
+		shown, err := v.loadShownCards(ctx, preview.Run, &heddlev1.GraphRequest{MaxCards: req.GetMaxCards(), HideReplaced: true, MergeBatches: req.GetMergeBatches()})
+		if err != nil {
+			return nil, err
+		}
+		cs := shown.cardSet
+		cards, params.RangeStarts = make(plannedCards, len(cs.cards)), cs.rangeStarts
+		cardOfNode, cardOfRange = cs.cardOf, cs.cardAt
 	}
-	cs := shown.cardSet
-	cards := make(plannedCards, len(cs.cards))
 	for _, job := range preview.Jobs {
 		var repeats int64
 		if job.HasSucceeded {
 			repeats = 1
 		}
-		cards.add(cs.cardOf(job.Node), 1, repeats, job.OnlyAfterFailure)
+		cards.add(cardOfNode(job.Node), 1, repeats, job.OnlyAfterFailure)
+		params.Planned = append(params.Planned, job.Node)
 	}
-	params := db.PlannedJobsByRangeParams{ID: preview.Run, RangeStarts: cs.rangeStarts, Decided: preview.Decided}
 	for _, s := range preview.Selections {
 		params.Los = append(params.Los, s.Lo)
 		params.His = append(params.His, s.Hi)
 		params.Batches = append(params.Batches, s.Batch)
 		params.Restarts = append(params.Restarts, s.Restarts)
 		params.AfterFailures = append(params.AfterFailures, s.OnlyAfterFailure)
+		params.Waitings = append(params.Waitings, s.Waiting)
 	}
 	counts, err := v.readDB.PlannedJobsByRange(ctx, params)
 	if err != nil {
@@ -41,7 +49,7 @@ func (v *Views) PlannedCards(ctx context.Context, preview *model.Preview, req *h
 	}
 	for _, c := range counts {
 		if c.Range > 0 {
-			cards.add(cs.cardAt(int(c.Range)-1), c.Jobs, c.Succeeded, c.AfterFailure)
+			cards.add(cardOfRange(int(c.Range)-1), c.Jobs, c.Succeeded, c.AfterFailure)
 		}
 	}
 	return slices.DeleteFunc(cards, func(card *heddlev1.PlannedCard) bool { return card == nil }), nil

@@ -9,6 +9,8 @@ type Reads struct {
 	// applies instead to statements that scan a large batch, but return few rows.
 	PlanRows                     int32
 	PlanTimeout, LongPlanTimeout time.Duration
+	// SimulatedNodes is the size of the largest run that a dry run plays to its end, to count the jobs that start.
+	SimulatedNodes int32
 	// CountBudget is how long the dry run of a bulk operation counts jobs. It plans them for half as long.
 	CountBudget time.Duration
 	// ForecastRuns is in how many runs one plan looks for out-of-date results.
@@ -40,6 +42,7 @@ var defaultReads = Reads{
 	PlanRows:        10_000,
 	PlanTimeout:     2 * time.Second,
 	LongPlanTimeout: 20 * time.Second,
+	SimulatedNodes:  5000,
 	CountBudget:     3 * time.Second,
 	ForecastRuns:    20,
 

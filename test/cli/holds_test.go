@@ -66,9 +66,48 @@ func TestListsTellAHeldRunFromOneWithToleratedFailures(t *testing.T) {
 	}
 }
 
-func TestAPlanIsAnUpperBoundIfItLeavesOtherFailures(t *testing.T) {
+// newUnsimulatedScene has an engine for which every run is too large to simulate in a dry run.
+func newUnsimulatedScene(t *testing.T) figuresScene {
+	url, api := startEngine(t, func(c *engine.Config) {
+		thresholds.Override(c.Postgres, func(set *thresholds.Set) { set.Reads.SimulatedNodes = 1 })
+	})
+	return figuresScene{newRepairSceneAt(t, url), api}
+}
+
+func TestAPlanCountsHeldAndStoppedJobsAtEverySize(t *testing.T) {
 	t.Parallel()
-	s := newFiguresScene(t)
+	for prefix, s := range map[string]figuresScene{"will run: ": newFiguresScene(t), "will run: up to ": newUnsimulatedScene(t)} {
+		works(t, s.worker)
+		wf := heddle.NewWorkflow("etl")
+		files := wf.Batch("files", heddle.BatchOptions{FailFast: true, Concurrency: 1})
+		files.Add(s.namedPart("bad", 1))
+		for _, name := range []string{"a", "b", "c"} {
+			files.Add(s.namedPart(name, 0))
+		}
+		wf.Add(s.namedPart("publish", 0)).After(files)
+		s.want(s.line("retry --recommended --dry-run "+s.runToEnd(wf)), exitDone, prefix+"5 jobs")
+
+		wf = heddle.NewWorkflow("stages")
+		first, second := wf.Batch("first"), wf.Batch("second")
+		first.HoldOnFailure()
+		first.AddAll(slices.Values(s.parts(2)))
+		second.After(first)
+		for _, name := range []string{"a", "b", "c"} {
+			second.Add(s.namedPart(name, 0))
+		}
+		run, err := s.client.Submit(t.Context(), wf)
+		if err != nil {
+			t.Fatal(err)
+		}
+		await.Until(t, "the run is on hold", func() bool { return s.workflow(run.ID()).GetOnHold() })
+		s.want(s.line("retry --dry-run "+run.ID()+"/first"), exitDone, prefix+"5 jobs")
+		s.want(s.line("retry --dry-run "+run.ID()+"/first/part1"), exitDone, "will run: 1 job")
+	}
+}
+
+func TestALargePlanIsAnUpperBoundIfItLeavesOtherFailures(t *testing.T) {
+	t.Parallel()
+	s := newUnsimulatedScene(t)
 	works(t, s.worker)
 	wf := heddle.NewWorkflow("etl")
 	files := wf.Batch("files")
@@ -87,9 +126,9 @@ func TestAPlanIsAnUpperBoundIfItLeavesOtherFailures(t *testing.T) {
 	}
 }
 
-func TestAPlanIsAnUpperBoundIfItLeavesACancelledJob(t *testing.T) {
+func TestALargePlanIsAnUpperBoundIfItLeavesACancelledJob(t *testing.T) {
 	t.Parallel()
-	s := newFiguresScene(t)
+	s := newUnsimulatedScene(t)
 	works(t, s.worker)
 	wf := heddle.NewWorkflow("etl")
 	files := wf.Batch("files")
@@ -111,7 +150,7 @@ func TestAPlanIsAnUpperBoundIfItLeavesACancelledJob(t *testing.T) {
 
 func TestAnUpperBoundIncludesTheAlertThatRepeats(t *testing.T) {
 	t.Parallel()
-	s := newFiguresScene(t)
+	s := newUnsimulatedScene(t)
 	works(t, s.worker)
 	wf := heddle.NewWorkflow("etl")
 	files := wf.Batch("files")

@@ -242,12 +242,18 @@ SELECT width_bucket(s.node, $1::int4[]) AS range, s.after_failure::bool AS after
        count(*) FILTER (WHERE s.has_succeeded) AS succeeded
   FROM (SELECT f.node, bool_and(r.after_failure) AS after_failure, bool_or(f.outcome = 1 AND f.route > 0) AS has_succeeded
           FROM (SELECT unnest($2::int4[]) AS lo, unnest($3::int4[]) AS hi, unnest($4::int4[]) AS batch,
-                       unnest($5::bool[]) AS restarts, unnest($6::bool[]) AS after_failure) r
+                       unnest($5::bool[]) AS restarts, unnest($6::bool[]) AS after_failure,
+                       unnest($7::bool[]) AS waiting) r
          CROSS JOIN LATERAL (
-            SELECT i.node, i.outcome, i.route FROM finished_jobs i
-             WHERE i.workflow_id = $7 AND i.node BETWEEN r.lo AND r.hi AND coalesce(i.flags, 0) & 1 = 0
-               AND (r.batch < 0 OR i.batch = r.batch AND i.node NOT IN (SELECT unnest($8::int4[])))
-               AND (r.restarts OR i.outcome + 0 <> 1 AND coalesce(i.flags, 0) & 67108864 = 0) OFFSET 0) f
+            (SELECT i.node, i.outcome, i.route FROM finished_jobs i
+             WHERE i.workflow_id = $8 AND i.node BETWEEN r.lo AND r.hi AND coalesce(i.flags, 0) & 1 = 0
+               AND (r.batch < 0 OR i.batch = r.batch AND i.node NOT IN (SELECT unnest($9::int4[])))
+               AND (r.restarts OR i.outcome + 0 <> 1 AND coalesce(i.flags, 0) & 67108864 = 0)
+               AND (NOT r.waiting OR i.flags & 131072 <> 0 AND i.node NOT IN (SELECT unnest($10::int4[]))) OFFSET 0)
+            UNION ALL
+            (SELECT j.node, 0::int2, j.route FROM jobs j
+              WHERE r.waiting AND j.workflow_id = $8 AND j.node BETWEEN r.lo AND r.hi AND j.state + 0 = 0
+                AND coalesce(j.flags, 0) & (1 | 268435456 | 8192) = 0 OFFSET 0)) f
          GROUP BY 1) s
  GROUP BY 1, 2
 `
@@ -259,8 +265,10 @@ type PlannedJobsByRangeParams struct {
 	Batches       []int32
 	Restarts      []bool
 	AfterFailures []bool
+	Waitings      []bool
 	ID            uid.Workflow
 	Decided       []int32
+	Planned       []int32
 }
 
 type PlannedJobsByRangeRow struct {
@@ -270,7 +278,7 @@ type PlannedJobsByRangeRow struct {
 	Succeeded    int64
 }
 
-// Counts the finished jobs that some selections match, by range of numbers as in GroupCounts. See model.JobSelection.
+// Counts the jobs that some selections match, by range of numbers as in GroupCounts. See model.JobSelection.
 func (q *Queries) PlannedJobsByRange(ctx context.Context, arg PlannedJobsByRangeParams) ([]PlannedJobsByRangeRow, error) {
 	rows, err := q.db.Query(ctx, plannedJobsByRange,
 		arg.RangeStarts,
@@ -279,8 +287,10 @@ func (q *Queries) PlannedJobsByRange(ctx context.Context, arg PlannedJobsByRange
 		arg.Batches,
 		arg.Restarts,
 		arg.AfterFailures,
+		arg.Waitings,
 		arg.ID,
 		arg.Decided,
+		arg.Planned,
 	)
 	if err != nil {
 		return nil, err
