@@ -3,12 +3,15 @@ package admin
 import (
 	"encoding/json"
 	"flag"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/heddle-io/heddle/engine/api"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/builtin"
@@ -26,6 +29,7 @@ func TestThePageHasTheTables(t *testing.T) {
 	writeTable(t, &want, "builtinKinds: readonly { name: string; shown: string; awaits?: string; isOfLock?: boolean }[]", builtin.Kinds)
 	writeTable(t, &want, "shownErrors: readonly (readonly [stored: string, shown: string])[]", [][2]string{{errtext.PassOver, ""}, {errtext.Waive, flow.ShownWaiveText}})
 	writeTable(t, &want, "plainOptions: readonly { field: string; label: string; isDuration?: boolean }[]", plainOptions())
+	writeTable(t, &want, "changingMethods: readonly string[]", changingMethods())
 	if *update {
 		if err := os.WriteFile(tablesFile, []byte(want.String()), 0o644); err != nil {
 			t.Fatal(err)
@@ -35,6 +39,14 @@ func TestThePageHasTheTables(t *testing.T) {
 	if err != nil || strings.ReplaceAll(string(got), "\r\n", "\n") != want.String() {
 		t.Errorf("%s is stale (%v); run make generate ui", tablesFile, err)
 	}
+}
+
+// changingMethods returns the names of the methods that change something, such as "JobService/RunNow".
+func changingMethods() (names []string) {
+	for _, path := range slices.Sorted(maps.Keys(api.AuditedChanges())) {
+		names = append(names, strings.TrimPrefix(path, "/heddle.v1."))
+	}
+	return names
 }
 
 // plainOption is an option of a job that the page shows as a label and one value.

@@ -10,11 +10,11 @@ import type { CancelResponse, Job } from "./gen/api.ts";
 import { isFlow } from "./jobrow.tsx";
 import { moveAction } from "./move.ts";
 import { extentOf, forceOption, narrowingOf, RERUN_TEXT, rerunOptions } from "./operations.ts";
-import { actionWithQuestion, confirmRecipients, nodeAddress, perform, type Action, type Warning } from "./perform.ts";
+import { actionWithQuestion, confirmRecipients, nodeAddress, perform, repairOutcome, type Action, type Warning } from "./perform.ts";
 import { planOf } from "./plan.ts";
 import { downstream, flowRetries, groupRetries, jobRetries, requireOutOfDate, runAnyway } from "./retries.ts";
 import { refresh } from "./live.ts";
-import { call, explain } from "./rpc.ts";
+import { call, callWithId, explain } from "./rpc.ts";
 import { go } from "./router.ts";
 import { ended, stateName, type StateName } from "./state.ts";
 import type { GroupTarget, Target } from "./target.ts";
@@ -182,8 +182,7 @@ function rerun(t: Target): Action {
     const isChanged = oldArgs !== undefined && args !== compact(oldArgs);
     const request = { ...narrowed(a.options), note: a.note, ...(isChanged ? { argsJson: args } : {}) };
     if (isChanged && t.trouble?.kind === "smtp" && !await confirmRecipients({ rerun: request })) return "Nothing was changed";
-    await call("WorkflowService/Rerun", request);
-    return "The rerun has started";
+    return repairOutcome(await callWithId("WorkflowService/Rerun", request), "The rerun has started");
   }, (options) => ({ rerun: narrowed(options) }));
 }
 
@@ -199,8 +198,7 @@ export function rerunOutOfDate(workflowId: string, [node = 0, ...otherNodes]: nu
     danger: true,
   }, async (a) => {
     await requireOutOfDate(workflowId, [node, ...otherNodes]);
-    await call("WorkflowService/Rerun", { ...request, note: a.note });
-    return "The rerun has started";
+    return repairOutcome(await callWithId("WorkflowService/Rerun", { ...request, note: a.note }), "The rerun has started");
   }, () => ({ rerun: request }));
 }
 
@@ -235,8 +233,9 @@ function cancelByForce(t: Target): Action {
 /** What a cancel has done, and what is left to do. */
 function describeCancel(t: Target, answer: CancelResponse, flow: boolean): string | Warning {
   if (answer.waiting) return { warning: `${t.label} has not ended: ${answer.waiting}` };
-  if (!answer.stoppingFlows) return `Cancelled ${t.label}`;
-  return flow ? `${t.label} is stopping, and will finish after its undo functions have run` : `${t.label} is stopping, and will finish after its flows have run any undo functions`;
+  if (answer.stoppingFlows) return `${t.label} is stopping, and will finish after its ${flow ? "undo functions have run" : "flows have run any undo functions"}`;
+  if (answer.tooLate) return { warning: `It was too late to cancel ${t.label}: ${answer.tooLate}.` };
+  return `Cancelled ${t.label}${answer.runningJobs ? `; ${plural(answer.runningJobs, "running job")} may still succeed` : ""}`;
 }
 
 function startOver(t: Target): Action {
@@ -249,8 +248,7 @@ function startOver(t: Target): Action {
     danger: true,
     options: t.node === 0 ? [] : [downstream],
   }, async (a) => {
-    await call("WorkflowService/Retry", { ...request(a.options, a.despite), note: a.note });
-    return `${t.label} starts from the beginning`;
+    return repairOutcome(await callWithId("WorkflowService/Retry", { ...request(a.options, a.despite), note: a.note }), `${t.label} starts from the beginning`);
   }, (options, despite) => ({ retry: request(options, despite) }));
 }
 
@@ -340,7 +338,7 @@ function signal(t: Target): Action {
     field: "Value: JSON or text",
   }, async ({ field }) => {
     const a = await call("WorkflowService/Signal", { ...nodeAddress(t), ...(field ? { valueJson: isJSON(field) ? field : JSON.stringify(field) } : {}) });
-    return a.notTaken ? `${t.label} did not accept the signal: it already has one, or has finished` : `Sent ${t.label} its signal`;
+    return a.notTaken ? { warning: `${t.label} did not accept the signal: it already has one, or has finished` } : `Sent ${t.label} its signal`;
   });
 }
 
@@ -353,7 +351,7 @@ function reject(t: Target): Action {
     field: "Reason",
   }, async ({ field }) => {
     const a = await call("WorkflowService/Signal", { ...nodeAddress(t), reject: field || "rejected" });
-    return a.notTaken ? `${t.label} was not rejected: it already has a signal, or has finished` : `Rejected ${t.label}`;
+    return a.notTaken ? { warning: `${t.label} was not rejected: it already has a signal, or has finished` } : `Rejected ${t.label}`;
   });
 }
 
@@ -364,8 +362,7 @@ function waitAgain(t: Target): Action {
     action: "Wait again",
     danger: true,
   }, async ({ despite }) => {
-    await call("WorkflowService/Retry", { ...nodeAddress(t), downstream: true, despite });
-    return `${t.label} is waiting again`;
+    return repairOutcome(await callWithId("WorkflowService/Retry", { ...nodeAddress(t), downstream: true, despite }), `${t.label} is waiting again`);
   });
 }
 
@@ -382,14 +379,14 @@ function giveUp(t: Target): Action {
   const effect = t.held ? "It stays failed, and dependent jobs are skipped" : "It stays failed, but is removed from the overview";
   return actionWithQuestion({ label: "Resolve", effect, command: "give-up" }, {
     title: `Resolve ${t.label}?`,
-    text: `It stays failed, and is no longer a problem on the overview. Bulk retries skip it.${t.held ? " Jobs that are on hold because of this failure are skipped." : ""} The CLI equivalent is heddle give-up.`,
+    text: `It stays failed, and leaves the overview unless its run is still on hold. Bulk retries skip it.${t.held ? " Jobs that are on hold because of this failure are skipped." : ""} The CLI equivalent is heddle give-up.`,
     action: "Resolve",
     danger: t.held ?? false,
     ...(t.held ? { plan: (_: Options, signal?: AbortSignal) => planOf({ giveUp: nodeAddress(t) }, signal) } : {}),
     note: true,
   }, async (a) => {
-    await call("WorkflowService/GiveUp", { ...nodeAddress(t), note: a.note });
-    return `Resolved ${t.label}`;
+    const { notes } = await call("WorkflowService/GiveUp", { ...nodeAddress(t), note: a.note });
+    return notes ? { warning: `${t.label}: ${notes.join(" ")}` } : `Resolved ${t.label}`;
   });
 }
 

@@ -61,3 +61,13 @@ export function faultsOfDecision(message: string, fields: readonly string[]): Fa
   }
   return { "": message };
 }
+
+/** Replaces the start of a refusal, such as "signal node ID/1: refused:", which only repeats what the user has asked for. */
+export function withoutCommand(message: string): string {
+  return message.replace(/^(?:[a-z ]+ \S+: )?(?:refused|not found): /, "Nothing was changed: ");
+}
+
+/** How many of the jobs that an operation has retried first did not succeed, according to its error. */
+export function failuresOfTrial(error = ""): number {
+  return Number(/^(\d+) of the first \d+ jobs did not succeed/.exec(error)?.[1] ?? 0);
+}

@@ -1,19 +1,18 @@
 // One thing done to many jobs: the engine freezes the selection, works it off in
 // chunks and keeps the record.
-import { thisInstant } from "./clock.ts";
 import { confirm, type Option, type Options, type Question } from "./components/dialog.tsx";
 import { parseJson } from "./components/json.tsx";
 import { amendToast, toast } from "./components/toast.tsx";
 import type { ShownPlan } from "./despite.ts";
+import { failuresOfTrial } from "./errtext.ts";
 import { number, plural } from "./format.ts";
-import type { Action as ApiAction, Job, JobFilter, Operation, OperationServiceCountRequest, OperationServiceStartRequest, Plan, Selection } from "./gen/api.ts";
+import type { Action as ApiAction, JobFilter, Operation, OperationServiceCountRequest, OperationServiceStartRequest, Plan, Selection } from "./gen/api.ts";
 import { refresh } from "./live.ts";
 import type { Action } from "./perform.ts";
 import { startedNotes } from "./plan.ts";
 import { EXPLICIT_RETRY, INCLUDE_OMITTED } from "./retries.ts";
 import { href } from "./router.ts";
-import { call, callWithId, explain } from "./rpc.ts";
-import { uuidv7 } from "./uuid.ts";
+import { call, callWithId, explain, RpcError } from "./rpc.ts";
 import { openStates, type StateName } from "./state.ts";
 
 /** A bulk action as the user sees it. In the API, a skip is a dismissal with an option. */
@@ -79,6 +78,10 @@ const words: Record<Bulk, Words> = {
   },
   ACTION_DISMISS: { verb: "Count as succeeded", does: "Count", after: " as succeeded", text: "They count as succeeded from now on, so the jobs that depend on them run. To give up their items instead, choose \"Skip these items\".", ofFlows: "They count as succeeded from now on, and the work that depends on them continues. They do not run again, and compensated work is not restored.", on: ["failed", "cancelled"] },
   SKIP: { verb: "Skip these items", does: "Skip", notFlows: true, text: "They count as skipped, so the jobs that need their success never start, and their workflows continue without them. \"Count as succeeded\" would run those jobs.", on: ["failed", "cancelled"] },
+  ACTION_GIVE_UP: {
+    verb: "Resolve", on: ["failed"],
+    text: "They stay failed, but are removed from the overview. Bulk retries skip them. If they are the last unresolved failures that hold a run, the dependent jobs are skipped permanently, and the failure branches start. Incomplete compensation is still listed as a problem.",
+  },
   ACTION_MOVE: { verb: "Move", text: "", on: ["blocked", "scheduled", "available", "retryable"] },
   ACTION_RERUN: { verb: "Rerun", notFlows: true, danger: true, text: `${RERUN_TEXT} The work after them runs again too.`, on: ["succeeded", "failed", "cancelled"] },
   ACTION_DISMISS_MARK: { verb: "Resolve", flows: true, text: "Confirm after you have manually undone the remaining work of these flows. Their compensation statuses are then no longer listed as problems, and retention may remove the runs. The flows keep their outcomes.", nothing: "none has an unresolved compensation problem", on: ["failed", "cancelled", "succeeded"] },
@@ -93,13 +96,15 @@ export function verb(a: Bulk): string {
   return words[a].verb;
 }
 
-/** Actions that can apply to jobs in these states; to all states, if none is given. flows: the list is known to have flows. */
-export function bulkFor(shown: readonly StateName[], flows = false): Bulk[] {
-  return (Object.keys(words) as Bulk[]).filter((a) => !words[a][flows ? "notFlows" : "flows"] && [...words[a].on, ...(flows && a === "ACTION_RUN_NOW" ? openStates : [])].some((s) => shown.length === 0 || shown.includes(s)));
+/** Actions that can apply to jobs in these states; to all states, if none is given. filter is that of their list. */
+export function bulkFor(shown: readonly StateName[], filter: JobFilter | undefined): Bulk[] {
+  const flows = findsFlows(filter);
+  const otherResolve = filter?.mark || filter?.markOpen ? "ACTION_GIVE_UP" : "ACTION_DISMISS_MARK"; // both have the same label
+  return (Object.keys(words) as Bulk[]).filter((a) => a !== otherResolve && !words[a][flows ? "notFlows" : "flows"] && [...words[a].on, ...(flows && a === "ACTION_RUN_NOW" ? openStates : [])].some((s) => shown.length === 0 || shown.includes(s)));
 }
 
 /** Whether all that a filter finds are flows. */
-export function findsFlows(f: JobFilter | undefined): boolean {
+function findsFlows(f: JobFilter | undefined): boolean {
   const standing = f?.at ?? f?.waitingFor ?? f?.undoing ?? f?.standingFrom ?? f?.standingTo;
   return standing !== undefined || Boolean(f?.mark || f?.markOpen || f?.stuck || f?.mailboxFilling || f?.kind?.startsWith("flow:"));
 }
@@ -149,21 +154,6 @@ export interface Extent {
 
 /** The options of an action that change its count. */
 type Counted = Pick<OperationServiceCountRequest, "force" | "downstream" | "fromCall" | "recommended" | "includeOmitted" | "despite" | "only" | "unstarted" | "move">;
-
-/** The largest page of a list. */
-const MAX_PAGE_SIZE = 500;
-
-/** Reads the first jobs that match a filter, however many pages that takes. */
-export async function listJobs(filter: JobFilter, most: number): Promise<Job[]> {
-  const jobs: Job[] = [];
-  let pageToken = "";
-  do {
-    const page = await call("JobService/List", { filter, pageSize: Math.min(most - jobs.length, MAX_PAGE_SIZE), pageToken });
-    jobs.push(...(page.jobs ?? []));
-    pageToken = page.nextPageToken ?? "";
-  } while (pageToken && jobs.length < most);
-  return jobs;
-}
 
 /** "3 jobs", or "3+ jobs" for a lower bound. */
 export function amountOf(n: number, word: string, isLowerBound = false): string {
@@ -287,10 +277,9 @@ export async function startBulk(action: Bulk, chosen: Selection, settings: BulkS
 
 /** Starts an operation, and returns its ID. */
 export async function startOperation(request: OperationServiceStartRequest): Promise<string> {
-  const id = uuidv7(thisInstant());
-  await callWithId("OperationService/Start", { ...request, id });
+  const { operation } = await callWithId("OperationService/Start", request);
   refresh();
-  return id;
+  return operation?.id ?? "";
 }
 
 /** A sentence and a space if a selection has all jobs; otherwise empty. */
@@ -347,22 +336,42 @@ function optionsOf(action: Bulk, { jobs, spared, refusedRuns }: Extent, withScop
   ];
 }
 
-/** How often, and after how many milliseconds each, a new operation is asked whether it has ended. */
-const [MAX_OUTCOME_POLLS, OUTCOME_POLL_MS] = [20, 400];
+/** A new operation is polled every 400 milliseconds at first, and then less and less often. */
+const [FIRST_POLL_MS, LAST_POLL_MS] = [400, 5000];
 
-/** Says that an operation is under way and, if it ends soon, what it has done. */
+/** Says that an operation is under way, and then what it has done. */
 export async function tellOutcome(id: string, asked: string): Promise<void> {
   const link = { href: href(`/operations/${id}`), text: "Show progress" };
   toast(`${asked}. The operation is in progress.`, "done", link);
-  for (let poll = 0; poll < MAX_OUTCOME_POLLS; poll++) {
-    await new Promise((next) => window.setTimeout(next, OUTCOME_POLL_MS));
-    const o = (await call("OperationService/Get", { id }).catch(() => undefined))?.operation;
-    if (!o?.finishedAt) continue;
-    const rest = [[o.passedOver, "skipped"], [o.failed, "failed"]].filter(([n]) => Number(n ?? 0) > 0).map(([n, word]) => `, ${number(n)} ${word}`).join("");
-    const refused = o.refusedRuns ? ` ${plural(Number(o.refusedRuns), "run")} could not be repaired.` : "";
-    amendToast(link, `${asked}. ${number(o.changed)} changed${rest}.${refused}`, Number(o.changed ?? 0) === 0 || Number(o.failed ?? 0) > 0 || refused || o.skipped?.length ? "error" : "done");
+  for (let pauseMs = FIRST_POLL_MS; ; pauseMs = Math.min(pauseMs * 1.1, LAST_POLL_MS)) {
+    await new Promise((next) => window.setTimeout(next, pauseMs));
+    let o: Operation;
+    try {
+      o = (await call("OperationService/Get", { id })).operation ?? {};
+    } catch (e) {
+      if (e instanceof RpcError && (e.code === "offline" || e.code === "unavailable")) continue;
+      return;
+    }
+    if (!o.finishedAt) continue;
+    const { text, isComplete } = outcomeOf(o);
+    amendToast(link, `${asked}. ${text}`, isComplete ? "done" : "error");
     return refresh();
   }
+}
+
+/** How many jobs an operation has not reached. */
+export function jobsLeftBy(o: Operation): number {
+  return o.finishedAt && !o.stopRequested ? 0 : Math.max(0, Number(o.total ?? 0) - Number(o.done ?? 0));
+}
+
+/** What a finished operation has done, and whether that is what was asked for. */
+export function outcomeOf(o: Operation): { text: string; isComplete: boolean } {
+  const [left, failedAgain] = [`${number(jobsLeftBy(o))}${o.more ? "+" : ""}`, failuresOfTrial(o.error)];
+  if (failedAgain > 0) return { text: `${failedAgain} of the first ${o.tried?.length} failed again, so the other ${left} were not retried.`, isComplete: false };
+  const rest = [[o.passedOver, "skipped"], [o.failed, "failed"]].filter(([n]) => Number(n ?? 0) > 0).map(([n, word]) => `, ${number(n)} ${word}`).join("");
+  const refused = o.refusedRuns ? ` ${plural(Number(o.refusedRuns), "run")} could not be repaired.` : "";
+  const stopped = jobsLeftBy(o) > 0 ? ` It was stopped before the other ${left}.` : "";
+  return { text: `${number(o.changed ?? 0)} changed${rest}.${refused}${stopped}`, isComplete: Boolean(o.changed) && !o.failed && !refused && !stopped && !o.skipped };
 }
 
 /** How far an operation is, in words. */

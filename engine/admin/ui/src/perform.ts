@@ -2,7 +2,7 @@
 import { confirm, type Answer, type Options, type Question } from "./components/dialog.tsx";
 import { toast } from "./components/toast.tsx";
 import { capital } from "./format.ts";
-import type { PlannedCommand } from "./gen/api.ts";
+import type { PlannedCommand, RetryResponse } from "./gen/api.ts";
 import { refresh } from "./live.ts";
 import { planOf } from "./plan.ts";
 import { explain, RpcError } from "./rpc.ts";
@@ -36,23 +36,34 @@ export interface AdviceSubject {
   hasEnded: boolean;
 }
 
-/** Says that something was accepted, but cannot take effect yet. It stays until it is closed. */
+/** Says that something was accepted, but has not had its full effect. It stays until it is closed. */
 export interface Warning {
   warning: string;
+}
+
+/** The outcome of a retry or rerun. started is the text for one whose jobs can start. */
+export function repairOutcome({ duplicate, paused }: Pick<RetryResponse, "duplicate" | "paused">, started: string): string | Warning {
+  if (duplicate) return `${started}. The engine had already received this request, and carried it out only once.`;
+  return paused ? { warning: "The work was reset, but its run is paused. Nothing starts until you resume it." } : started;
+}
+
+/** Shows an outcome in a toast. */
+export function report(outcome: string | Warning, link?: { href: string; text: string }): void {
+  if (typeof outcome === "string") toast(outcome, "done", link);
+  else toast(outcome.warning, "error");
 }
 
 /** Runs an action and shows its outcome in a toast. done returns the text for success, and link a link to more. */
 export async function perform<T>(what: () => Promise<T>, done: (t: T) => string | Warning, link?: (t: T) => { href: string; text: string }): Promise<boolean> {
   try {
     const t = await what();
-    const message = done(t);
-    if (typeof message === "string") toast(message, "done", link?.(t));
-    else toast(message.warning, "error");
-    refresh();
+    report(done(t), link?.(t));
     return true;
   } catch (e) {
     toast(explain(e), "error");
     return false;
+  } finally {
+    refresh(); // a refusal often means that the page is out of date
   }
 }
 

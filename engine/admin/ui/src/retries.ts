@@ -2,9 +2,9 @@
 import type { Option, Options, Question } from "./components/dialog.tsx";
 import { toast } from "./components/toast.tsx";
 import type { AdviceStep, Plan, RetryRequest } from "./gen/api.ts";
-import { actionWithQuestion, confirmAndPerform, nodeAddress, type Action } from "./perform.ts";
+import { actionWithQuestion, confirmAndPerform, nodeAddress, repairOutcome, type Action } from "./perform.ts";
 import { planOf } from "./plan.ts";
-import { call } from "./rpc.ts";
+import { call, callWithId } from "./rpc.ts";
 import type { GroupTarget, Target } from "./target.ts";
 
 type NamedNode = Pick<Target, "workflowId" | "node" | "label">;
@@ -132,8 +132,7 @@ export function restartFlow(t: NamedNode, fromCall: string, isStandalone: boolea
     options: isStandalone ? [] : [{ ...downstream, label: "Also reset the jobs downstream of the flow that already ran" }],
   }, async (a) => {
     if (outOfDateNode) await requireOutOfDate(t.workflowId, [outOfDateNode]);
-    await call("WorkflowService/Retry", { ...request(a.options, a.despite), note: a.note });
-    return `${t.label} runs again from ${fromCall}`;
+    return repairOutcome(await callWithId("WorkflowService/Retry", { ...request(a.options, a.despite), note: a.note }), `${t.label} runs again from ${fromCall}`);
   }, (options, despite) => ({ retry: request(options, despite) }));
   return isStandalone ? action : { ...action, commands: [{ retry: request({}) }, { retry: request({ downstream: true }) }] };
 }
@@ -179,12 +178,13 @@ async function confirmAndRetry(t: NamedNode, question: RetryQuestion, request: (
   };
   await confirmAndPerform(
     { ...question, plan, note: true },
-    ({ options, despite, note }) => call("WorkflowService/Retry", { ...request(options), despite, note }),
-    ({ jobs, notes = [] }) => {
-      if (!jobs) return { warning: notes.join(" ") || `Nothing of ${t.label} runs again` };
+    ({ options, despite, note }) => callWithId("WorkflowService/Retry", { ...request(options), despite, note }),
+    (response) => {
+      const { jobs, duplicate, notes = [] } = response;
+      if (!jobs && !duplicate) return { warning: notes.join(" ") || `Nothing of ${t.label} runs again` };
       const unseen = notes.filter((note) => !shown.includes(note)); // an incomplete plan lacks some warnings
       if (unseen.length > 0) toast(unseen.join(" "), "error");
-      return question.outcome;
+      return repairOutcome(response, question.outcome);
     },
   );
 }

@@ -1,6 +1,6 @@
 import { deepEqual, equal, rejects } from "node:assert/strict";
 import { afterEach, test } from "node:test";
-import { call, callWithId, isAbort, onUnauthenticated, RpcError, stream } from "./rpc.ts";
+import { call, callWithId, explain, isAbort, onUnauthenticated, RpcError, stream } from "./rpc.ts";
 
 const real = globalThis.fetch;
 afterEach(() => {
@@ -87,21 +87,33 @@ test("a stream ends with its error, or is known to be cut off", async () => {
   await rejects(all(), (e: RpcError) => e.code === "offline");
 });
 
-test("a request with an ID is resent after a lost response, but not after a refusal", async (t) => {
-  t.mock.method(globalThis, "setTimeout", (wake: () => void) => wake());
+test("a request keeps its ID until a response arrives", async (t) => {
+  t.mock.timers.enable({ apis: ["Date"], now: 1e12 });
+  t.mock.method(globalThis, "setTimeout", (wake: () => void) => { t.mock.timers.tick(1000); wake(); });
   const seen = serve(200, "{}");
   const engine = globalThis.fetch;
   globalThis.fetch = async (url, init) => {
     const response = await engine(url, init);
-    if (seen.length === 1) throw new TypeError("Failed to fetch");
+    if (seen.length <= 30) throw new TypeError("Failed to fetch");
     return response;
   };
-  deepEqual(await callWithId("OperationService/Start", { id: "a" }), {});
-  deepEqual(seen.map(({ body }) => body), ['{"id":"a"}', '{"id":"a"}']);
+  const distinct = (): number => new Set(seen.map(({ body }) => body)).size;
+  await rejects(callWithId("WorkflowService/Rerun", { workflowId: "a" }), (e) => explain(e).includes("may have taken effect"));
+  deepEqual(await callWithId("WorkflowService/Rerun", { workflowId: "a", note: "second click" }), {});
+  deepEqual([seen.length, distinct()], [31, 1]);
+  await callWithId("WorkflowService/Rerun", { workflowId: "a" });
+  equal(distinct(), 2);
 
   const refused = serve(400, '{"code":"invalid_argument"}');
-  await rejects(callWithId("OperationService/Start", { id: "b" }), RpcError);
+  await rejects(callWithId("OperationService/Start", {}), (e: RpcError) => !e.isInDoubt);
   equal(refused.length, 1);
+});
+
+test("only a change is in doubt after the error of a proxy", async () => {
+  serve(502, "Bad Gateway");
+  await rejects(call("WorkflowService/Cancel", {}), (e: RpcError) => e.isInDoubt);
+  await rejects(call("WorkflowService/Get", {}), (e: RpcError) => !e.isInDoubt);
+  await rejects(call("ScheduleService/Backfill", { dryRun: true }), (e: RpcError) => !e.isInDoubt);
 });
 
 test("a list hides Heddle's own work unless the request says otherwise", async () => {

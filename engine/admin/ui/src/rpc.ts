@@ -1,6 +1,10 @@
 // Calls of the engine's Connect services: JSON over fetch, server streams in
 // Connect's envelopes.
+import { thisInstant } from "./clock.ts";
+import { withoutCommand } from "./errtext.ts";
 import type { Methods } from "./gen/api.ts";
+import { changingMethods } from "./tables.ts";
+import { uuidv7 } from "./uuid.ts";
 
 export type Method = keyof Methods;
 export type Unary = { [M in Method]: Methods[M]["stream"] extends false ? M : never }[Method];
@@ -18,6 +22,8 @@ export class RpcError extends Error {
   readonly code: Code;
   /** The further names with which the engine would accept a refused repair. */
   despite: string[] = [];
+  /** Whether the request may have changed something all the same. */
+  isInDoubt = false;
   constructor(code: Code, message: string) {
     super(message);
     this.name = "RpcError";
@@ -42,7 +48,8 @@ export function isAbort(e: unknown): boolean {
 
 /** What to tell a person about an error. */
 export function explain(e: unknown): string {
-  return e instanceof Error ? e.message : String(e);
+  if (!(e instanceof RpcError)) return e instanceof Error ? e.message : String(e);
+  return e.isInDoubt ? `The request may have taken effect, so check before you repeat it: ${e.message}` : withoutCommand(e.message);
 }
 
 /** These lists leave out what Heddle makes for itself, such as the flows of locks, unless a request says otherwise. */
@@ -51,13 +58,23 @@ const listsWithoutInternals: readonly Unary[] = ["JobService/List", "WorkflowSer
 /** Calls a method, for example call("JobService/Get", { id }). */
 export async function call<M extends Unary>(method: M, request: Request<M>, signal?: AbortSignal): Promise<Response<M>> {
   const sent = listsWithoutInternals.includes(method) ? { hideInternals: true, ...request } : request;
-  const answer = await post(method, "application/json", JSON.stringify(sent), signal);
-  const text = await body(answer, signal);
-  if (!answer.ok) {
+  let isRefused = false;
+  try {
+    const answer = await post(method, "application/json", JSON.stringify(sent), signal);
+    const text = await body(answer, signal);
+    if (answer.ok) return parseResponse(method, text);
     const error = refusal(answer.status, text);
     error.despite = answer.headers.get("heddle-despite")?.split(",").map(decodeURIComponent) ?? [];
+    const isFromEngine = answer.headers.get("content-type") === "application/json";
+    isRefused = !answer.headers.has("heddle-doubt") && (answer.status < 499 || (isFromEngine && error.code === "unavailable"));
     throw error;
+  } catch (e) {
+    if (e instanceof RpcError) e.isInDoubt = !isRefused && changingMethods.includes(method) && !("dryRun" in request);
+    throw e;
   }
+}
+
+function parseResponse<M extends Unary>(method: M, text: string): Response<M> {
   try {
     return JSON.parse(text) as Response<M>;
   } catch {
@@ -65,17 +82,44 @@ export async function call<M extends Unary>(method: M, request: Request<M>, sign
   }
 }
 
-/** How often callWithId sends a request, once a second. That covers a failover. */
-const MAX_SENDS = 20;
+/** The methods that would repeat work if they were called twice, and the field by which the engine recognizes a duplicate. */
+const idFields = {
+  "JobService/RetryWith": "requestId",
+  "OperationService/Start": "id",
+  "ScheduleService/Trigger": "workflowId",
+  "WorkflowService/Rerun": "requestId",
+  "WorkflowService/Retry": "requestId",
+} as const;
 
-/** Calls a method that the engine deduplicates by an ID in the request, and resends the request if its response is lost. */
-export async function callWithId<M extends Unary>(method: M, request: Request<M>): Promise<Response<M>> {
-  for (let sends = 1; ; sends++) {
+/** For how long callWithId resends a request, which covers a failover, and for how long it then remembers the request. */
+const [RESEND_MS, REMEMBER_MS] = [20_000, 600_000];
+
+/** The requests of callWithId that may have taken effect, by what the user has asked for. */
+const unanswered = new Map<string, { sent: object; at: number }>();
+
+/**
+ * Gives a request an ID, and resends it once a second if its response is lost. If no response arrives, and the user asks for
+ * the same again, the earlier request is sent in its place. So the work is done only once.
+ */
+export async function callWithId<M extends keyof typeof idFields>(method: M, request: Request<M>): Promise<Response<M>> {
+  const [key, began] = [JSON.stringify([method, { ...request, note: "" }]), Date.now()];
+  const earlier = unanswered.get(key);
+  let isInDoubt = earlier !== undefined && began - earlier.at < REMEMBER_MS;
+  const sent = isInDoubt ? earlier!.sent : { ...request, [idFields[method]]: uuidv7(thisInstant()) };
+  unanswered.set(key, { sent, at: began });
+  for (;;) {
     try {
-      return await call(method, request);
+      const response = await call(method, sent as Request<M>);
+      unanswered.delete(key);
+      return response;
     } catch (e) {
-      if (!(e instanceof RpcError) || (e.code !== "offline" && e.code !== "unavailable")) throw e;
-      if (sends === MAX_SENDS) throw new RpcError(e.code, `${e.message}; the request may have taken effect`);
+      if (!(e instanceof RpcError)) throw e;
+      const isTransient = e.code === "offline" || e.code === "unavailable";
+      isInDoubt = e.isInDoubt ||= isInDoubt && isTransient;
+      if (!isTransient || Date.now() - began >= RESEND_MS) {
+        if (!isInDoubt) unanswered.delete(key);
+        throw e;
+      }
       await new Promise((resolve) => setTimeout(resolve, 1000));
     }
   }

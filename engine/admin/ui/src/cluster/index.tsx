@@ -190,7 +190,7 @@ function memberActions(m: Member, s: ClusterServiceStatusResponse, reload: () =>
     list.push({
       label: "Make leader",
       run: () => void confirm({ title: `Make ${id} the leader?`, text: "No new jobs start for a moment while the leadership is handed over. Running jobs continue.", action: "Hand over" })
-        .then((a) => a && perform(() => call("ClusterService/Transfer", { to: id }), () => `${id} leads`).then(after)),
+        .then((a) => a && perform(() => call("ClusterService/Transfer", { to: id }), ({ leader = id }) => (leader === id ? `${id} leads` : { warning: `${leader} leads instead of ${id}` })).then(after)),
     });
   }
   list.push({

@@ -2,7 +2,7 @@ import type { JSX } from "preact";
 import { useKeys } from "../keyboard.ts";
 import { number, plural } from "../format.ts";
 import { startMove } from "../move.ts";
-import { bulkFor, canOmit, findsFlows, isDangerous, startBulk, verb, type Bulk } from "../operations.ts";
+import { bulkFor, canOmit, isDangerous, startBulk, verb, type Bulk } from "../operations.ts";
 import { isOperator } from "../access.ts";
 import type { JobFilter, Selection, State } from "../gen/api.ts";
 import type { List } from "../page.ts";
@@ -79,7 +79,7 @@ export function BulkBar({ ticks, list, filter, states }: Props): JSX.Element | n
       <span class="grow" />
       <kbd title="Press this key to focus the actions">a</kbd>
       <div class="row">
-        {bulkFor(states, findsFlows(filter)).map((a) => (
+        {bulkFor(states, filter).map((a) => (
           <button
             key={a} type="button" class={isDangerous(a) ? "small danger" : "small"}
             onClick={() => void start(a).then((started) => started && clear())}

@@ -109,7 +109,7 @@ export function Table<T>({ label, columns, rows, id, link, choice, now, holds }:
             const current = now?.(row) ?? false;
             return (
               <tr
-                key={key} role="row" class={`${gone ? "gone" : ""} ${on ? "on" : ""} ${current ? "now" : ""}`} title={gone ? "No longer in this list; this is its last known state" : undefined}
+                key={key} role="row" class={`${gone ? "gone" : ""} ${on ? "on" : ""} ${current ? "now" : ""}`} title={gone ? "No longer in this list" : undefined}
                 onClick={(e) => { if (link && isPlainClick(e)) e.currentTarget.querySelector<HTMLElement>("[data-open]")?.click(); }}
               >
                 {choice ? (
@@ -119,7 +119,7 @@ export function Table<T>({ label, columns, rows, id, link, choice, now, holds }:
                 ) : null}
                 {columns.map((c, i) => (
                   <td key={c.head} role="cell" class={c.class} data-head={c.head.replace(/^-/, "")}>
-                    {i === 0 && link ? <a class="open" href={link(row)} data-open="" aria-current={current ? "true" : undefined}>{c.cell(row)}</a> : c.cell(row)}
+                    {i === 0 && link ? <a class="open" href={link(row)} data-open="" aria-current={current ? "true" : undefined}>{c.cell(row)}</a> : gone && c.head === "State" ? "changed" : c.cell(row)}
                   </td>
                 ))}
               </tr>
@@ -127,7 +127,7 @@ export function Table<T>({ label, columns, rows, id, link, choice, now, holds }:
           })}
         </tbody>
       </table>
-      {all.some((r) => r.gone) ? <p class="pager muted">Grey rows have changed, and are no longer in this list. They show their last known state.</p> : null}
+      {all.some((r) => r.gone) ? <p class="pager muted">Grey rows have changed, and are no longer in this list. Open one to see its current state.</p> : null}
     </div>
   );
 }

@@ -19,8 +19,9 @@ export function toast(text: string, kind: Toast["kind"] = "done", link?: Toast["
   if (kind === "done") window.setTimeout(() => { if (shown.value.find((t) => t.id === id)?.kind === "done") close(id); }, link ? 12_000 : 6000);
 }
 
-/** Changes what the toast with this link says, if it is still shown. */
+/** Changes what the toast with this link says, if it is still shown. An error is shown in any case. */
 export function amendToast(link: Toast["link"], text: string, kind: Toast["kind"]): void {
+  if (kind === "error" && !shown.value.some((t) => t.link === link)) return toast(text, kind, link);
   shown.value = shown.value.map((t) => (t.link === link ? { ...t, text, kind } : t));
 }
 

@@ -4,14 +4,15 @@ import { perform } from "../perform.ts";
 import { confirm } from "../components/dialog.tsx";
 import { ErrorText } from "../components/failure.tsx";
 import { Fold } from "../components/fold.tsx";
-import { Loading } from "../components/notice.tsx";
+import { Loading, Notice } from "../components/notice.tsx";
 import { At, Took } from "../components/time.tsx";
+import { failuresOfTrial } from "../errtext.ts";
 import { tokensOf, writeTokens } from "../filter.ts";
 import { capital, number, plural } from "../format.ts";
 import type { Operation, Selection } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { destinationText } from "../move.ts";
-import { bulkOf, progressOf, startBulk, verb, type Bulk } from "../operations.ts";
+import { bulkOf, outcomeOf, progressOf, startBulk, verb, type Bulk } from "../operations.ts";
 import { href } from "../router.ts";
 import { call } from "../rpc.ts";
 import { stateName } from "../state.ts";
@@ -27,7 +28,7 @@ export function OperationPage({ id }: { id: string }): JSX.Element {
       {(o) => {
         const [action, progress] = [bulkOf(o), progressOf(o)];
         const stop = (): void => void confirm({ title: "Stop this operation?", text: "It stops after the current chunk. Changes that it already made are not reverted.", action: "Stop", danger: true })
-          .then((a) => a && perform(() => call("OperationService/Stop", { id }), () => "The operation is stopping"));
+          .then((a) => a && perform(() => call("OperationService/Stop", { id }), ({ tooLate }) => (tooLate ? { warning: `It was too late to stop the operation: ${tooLate}.` } : "The operation is stopping")));
         return (
           <>
             <nav aria-label="Breadcrumbs"><ol class="crumbs"><li><a href={href("/operations")}>Bulk actions</a></li><li>{verb(action)}</li></ol></nav>
@@ -38,12 +39,13 @@ export function OperationPage({ id }: { id: string }): JSX.Element {
             </div>
             <section class="panel" aria-label="Progress">
               <div class="body stack">
+                {progress === "stopped" ? <Notice kind="warn">{outcomeOf(o).text}</Notice> : null}
                 <OperationBar of={o} />
                 <dl class="facts">
                   <dt>Processed</dt><dd class="num">{number(o.done ?? 0)} of {number(o.total ?? 0)}{o.more ? "+" : ""}</dd>
                   <dt>Changed</dt><dd class="num">{number(o.changed ?? 0)}</dd>
                   <dt>Passed over</dt><dd class="num">{number(o.passedOver ?? 0)} <span class="muted">{o.action === "ACTION_RETRY" || o.action === "ACTION_DISMISS" || o.action === "ACTION_RERUN" ? "omitted, refused, " : ""}deleted, or the action no longer applied</span></dd>
-                  <dt>Failed</dt><dd class="num">{number(o.failed ?? 0)}</dd>
+                  <dt>Failed</dt><dd class="num">{number(Number(o.failed ?? 0) + failuresOfTrial(o.error))}</dd>
                 </dl>
                 {o.trying ? <p>The operation is waiting for the first retried jobs. If none of them fails, it retries the rest.</p> : null}
                 {o.tried?.length ? <p>Tried first: {o.tried.map((job, i) => <span key={job}>{i > 0 ? ", " : ""}<a href={href(`/jobs/${job}`)}>job {i + 1}</a></span>)}</p> : null}

@@ -1,19 +1,17 @@
 import type { JSX } from "preact";
 import { isOperator } from "../access.ts";
-import { perform, type Action } from "../perform.ts";
+import type { Action } from "../perform.ts";
 import { More } from "../components/actions.tsx";
-import { confirm } from "../components/dialog.tsx";
 import { errorOfGroup, firstLine, shownError } from "../components/failure.tsx";
 import { Fold } from "../components/fold.tsx";
 import { Table, type Column } from "../components/table.tsx";
 import { Ago } from "../components/time.tsx";
 import { count, kindLabel, number, plural } from "../format.ts";
-import type { FailedRuns, Job, JobFilter, Overview, Plan, Problem } from "../gen/api.ts";
+import type { FailedRuns, JobFilter, Overview, Problem } from "../gen/api.ts";
 import { isFlow } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
-import { explicitBulkRetry, extentDespiteAll, listJobs, startBulk, verb, type Bulk } from "../operations.ts";
+import { explicitBulkRetry, extentDespiteAll, startBulk, verb, type Bulk } from "../operations.ts";
 import { failedOf, isTolerated, outages, type Outage } from "../outages.ts";
-import { plansOf } from "../plan.ts";
 import { href, param, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
 import { workflowHref, WorkflowName } from "../workflowrow.tsx";
@@ -151,7 +149,7 @@ function Remedy({ p }: { p: Problem }): JSX.Element | null {
     if (asked && !example.data && !example.error) return null;
     if (!isTolerated(g)) actions.push(bulk("ACTION_RETRY", failed, "retry", ""));
     actions.push(explicitBulkRetry(failed));
-    if (failedOf(g) <= MAX_GIVEN_UP) actions.push({ label: "Resolve", command: "give-up", effect: "They stay failed, but are removed from the overview", run: () => void giveUpAll(failed, isFlow(g.kind) ? "flow" : "job") });
+    actions.push(bulk("ACTION_GIVE_UP", failed, "give-up", "They stay failed, but are removed from the overview"));
     const isUndone = ["MARK_UNDONE", "MARK_UNDO_FAILED", "MARK_UNDO_SKIPPED"].includes(example.data?.job?.mark ?? ""); // an open mark has a row of its own
     preferred = isUndone ? "give-up" : "retry";
   }
@@ -163,40 +161,4 @@ function Remedy({ p }: { p: Problem }): JSX.Element | null {
       {others.length > 0 ? <More actions={others} size="small" /> : null}
     </div>
   ) : null;
-}
-
-/** The most failures that are given up from the overview. The engine has no operation for that, so each takes a call. */
-const MAX_GIVEN_UP = 500;
-
-/** The filter of a cause also finds the failures that flows have handled, so more jobs are read. */
-const MAX_LISTED_TO_GIVE_UP = 10_000;
-
-/** The commands that the engine plans in one call. */
-const MAX_PLANNED_COMMANDS = 10;
-
-/** Says how many runs that touches, and what the engine says of the first of the jobs. */
-async function planOfGivingUp(jobs: readonly Job[], signal: AbortSignal): Promise<Plan> {
-  if (jobs.length === 0) return { refused: "none is left" };
-  const plans = await plansOf(jobs.slice(0, MAX_PLANNED_COMMANDS).map((j) => ({ giveUp: { workflowId: j.workflowId ?? "", node: j.node ?? 1 } })), signal);
-  const planNotes = [...new Set(plans.flatMap((plan) => plan.notes ?? []))];
-  const amount = `This affects ${plural(new Set(jobs.map((j) => j.workflowId)).size, "run")}.`;
-  return { notes: [amount, ...planNotes, ...(jobs.length > MAX_PLANNED_COMMANDS ? [`Only the newest ${MAX_PLANNED_COMMANDS} were checked for what would start.`] : [])] };
-}
-
-/** Asks about giving up the failures that a filter finds. */
-async function giveUpAll(filter: JobFilter, noun: string): Promise<void> {
-  await perform(async () => {
-    const jobs = (await listJobs(filter, MAX_LISTED_TO_GIVE_UP)).filter((j) => !j.handled).slice(0, MAX_GIVEN_UP);
-    const areWholeRuns = jobs.every((j) => j.unique); // only a job that was submitted alone has a key of its own
-    const answer = await confirm({
-      title: `Resolve ${plural(jobs.length, noun)}?`,
-      text: `They stay failed, but are removed from the overview. Bulk retries skip them.${areWholeRuns ? "" : " If a run is on hold for one of them, the dependent jobs are skipped permanently, and the failure branches start."} Incomplete compensation is still listed as a problem.`,
-      plan: (_, signal) => planOfGivingUp(jobs, signal),
-      action: "Resolve",
-      note: true,
-    });
-    if (!answer) return 0;
-    for (const j of jobs) await call("WorkflowService/GiveUp", { workflowId: j.workflowId ?? "", node: j.node ?? 1, note: answer.note });
-    return jobs.length;
-  }, (n) => (n > 0 ? `Resolved ${plural(n, noun)}` : "Nothing was changed"));
 }

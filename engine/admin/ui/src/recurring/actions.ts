@@ -1,13 +1,11 @@
 // What an operator can do to a schedule.
 import { isOperator } from "../access.ts";
 import { perform, type Action } from "../perform.ts";
-import { thisInstant } from "../clock.ts";
 import { confirm } from "../components/dialog.tsx";
 import { plural } from "../format.ts";
 import type { ScheduleView } from "../gen/api.ts";
 import { go, href } from "../router.ts";
 import { call, callWithId } from "../rpc.ts";
-import { uuidv7 } from "../uuid.ts";
 
 /** Actions on a schedule; backfill asks which past times are to run. */
 export function scheduleActions(v: ScheduleView, backfill: () => void): Action[] {
@@ -25,15 +23,14 @@ export function scheduleActions(v: ScheduleView, backfill: () => void): Action[]
 /** Asks whether to stop a backfill, and stops it. */
 export async function stopBackfill(name: string): Promise<void> {
   const answer = await confirm({ title: `Stop the backfill of ${name}?`, text: "Occurrences that have not started count as missed, so you can backfill them later. Runs that have started continue.", action: "Stop backfill" });
-  if (answer) await perform(() => call("ScheduleService/StopBackfill", { name }), (a) => `Stopped the backfill of ${name}; ${plural(a.times ?? 0, "run")} will not start`);
+  if (answer) await perform(() => call("ScheduleService/StopBackfill", { name }), ({ times }) => (times ? `Stopped the backfill of ${name}; ${plural(times, "run")} will not start` : { warning: `Nothing was stopped: the backfill of ${name} has no runs left to start` }));
 }
 
 async function trigger(name: string): Promise<void> {
   const answer = await confirm({ title: `Trigger ${name}?`, text: "A run starts at once, even if the schedule is paused or an earlier run is still in progress.", action: "Trigger" });
   if (!answer) return;
-  const workflowId = uuidv7(thisInstant());
   await perform(
-    () => callWithId("ScheduleService/Trigger", { name, workflowId }),
+    () => callWithId("ScheduleService/Trigger", { name }),
     (a) => (a.joined ? `Another run holds the unique key of ${name}, and does this work` : `Started a run of ${name}`),
     (a) => ({ href: href(`/workflows/${a.workflowId}`), text: "Show the run" }),
   );

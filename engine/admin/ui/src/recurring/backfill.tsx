@@ -34,7 +34,7 @@ export function Backfill({ name, zone, past, close }: { name: string; zone: stri
   const times = count.data?.times ?? 0;
   const faults = { ...(count.error ? faultsOf(count.error.message) : {}), ...own };
   const start = async (): Promise<void> => {
-    if (await perform(() => call("ScheduleService/Backfill", request), (a) => `${plural(a.times ?? 0, "time")} of ${name} will start`)) close();
+    if (await perform(() => call("ScheduleService/Backfill", request), (a) => (a.times ? `${plural(a.times, "time")} of ${name} will start` : { warning: "Nothing was started: no occurrence is left in this range" }))) close();
   };
   return (
     <Dialog title={`Backfill ${name}`} close={close}>

@@ -8,7 +8,6 @@ import { Despite } from "../components/despite.tsx";
 import { PlanNotes } from "../components/plannotes.tsx";
 import { Field } from "../components/field.tsx";
 import { Loading, Notice } from "../components/notice.tsx";
-import { toast } from "../components/toast.tsx";
 import { Unserved } from "../components/unserved.tsx";
 import { planDespite } from "../despite.ts";
 import { faultsOfSubmission, type Faults } from "../errtext.ts";
@@ -17,10 +16,10 @@ import type { Job } from "../gen/api.ts";
 import { jobLabel, keyedLabel } from "../jobrow.tsx";
 import { refresh } from "../live.ts";
 import { useLoad } from "../load.ts";
-import { confirmRecipients } from "../perform.ts";
+import { confirmRecipients, repairOutcome, report } from "../perform.ts";
 import { planOf } from "../plan.ts";
 import { go, href, param } from "../router.ts";
-import { call, explain, RpcError } from "../rpc.ts";
+import { call, callWithId, explain, RpcError } from "../rpc.ts";
 import { flowKindName } from "../standing.ts";
 import { uuidv7 } from "../uuid.ts";
 import { draftOf, submissionOf, type Draft } from "./draft.ts";
@@ -104,11 +103,11 @@ function Repair({ job }: { job: Job }): JSX.Element {
   const send = async (): Promise<void> => {
     const retryWith = { id: job.id ?? "", argsJson: compact(args), note: note.trim(), fresh, despite };
     if (job.kind === "smtp" && !await confirmRecipients({ retryWith })) return;
-    await call("JobService/RetryWith", retryWith).catch((e: unknown) => {
+    const response = await callWithId("JobService/RetryWith", retryWith).catch((e: unknown) => {
       if (e instanceof RpcError && e.despite.length > 0) setRefusedNames([...despite, ...e.despite]);
       throw e;
     });
-    toast(`${label} ${flow ? "starts from the beginning" : "will run again"}`);
+    report(repairOutcome(response, `${label} ${flow ? "starts from the beginning" : "will run again"}`));
     go(`/jobs/${job.id}`);
   };
   return (
@@ -156,7 +155,7 @@ function NewJob({ like }: { like: Job }): JSX.Element {
     id.current ||= uuidv7(thisInstant());
     const [result] = (await call("WorkflowService/Submit", { submissions: [submissionOf(d, like, id.current).submission] })).results ?? [];
     if (result?.code) throw new Error(result.message);
-    toast(result?.submitted === "joined" ? "Nothing was started: this run holds the unique key" : `Submitted ${kind}`);
+    report(result?.submitted === "joined" ? { warning: "Nothing was started: this run holds the unique key" } : `Submitted ${kind}`);
     go(`/jobs/${result?.id}`);
   };
   return (
