@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -75,29 +76,60 @@ func (c *auditedCall) readAct(action, note string) audit.Act {
 type payloadSearch struct {
 	found bool
 	runs  []uid.Workflow // those that the payloads belong to, perhaps repeated
+	// lastID is the argument of the last addRun.
+	lastID string
 }
 
 // visitMessage searches a message. Its payloads belong to the run that it names, or else to that of the message around it.
 func (s *payloadSearch) visitMessage(message protoreflect.Message, enclosingRun string) {
-	if !mayHoldPayload(message.Descriptor(), nil) {
-		return
-	}
 	run := cmp.Or(runNamedBy(message.Interface()), enclosingRun)
-	message.Range(func(field protoreflect.FieldDescriptor, value protoreflect.Value) bool {
+	for _, field := range fieldsToSearch(message.Descriptor()) {
 		switch {
-		case isPayloadField(field):
-			s.found = true
-			s.runs = appendRun(s.runs, run)
-		case field.Message() == nil, field.IsMap(): // no map of the API has messages with payloads
+		case !message.Has(field.FieldDescriptor):
+		case field.isPayload:
+			s.addRun(run)
 		case field.IsList():
-			for i := range value.List().Len() {
-				s.visitMessage(value.List().Get(i).Message(), run)
+			list := message.Get(field.FieldDescriptor).List()
+			for i := range list.Len() {
+				s.visitMessage(list.Get(i).Message(), run)
 			}
 		default:
-			s.visitMessage(value.Message(), run)
+			s.visitMessage(message.Get(field.FieldDescriptor).Message(), run)
 		}
-		return true
-	})
+	}
+}
+
+// addRun notes a payload. The jobs of a page mostly belong to one run, which is added only once for them.
+func (s *payloadSearch) addRun(id string) {
+	s.found = true
+	if id != s.lastID {
+		s.runs, s.lastID = appendRun(s.runs, id), id
+	}
+}
+
+// searchedField is a payload, or a field whose messages may hold one.
+type searchedField struct {
+	protoreflect.FieldDescriptor
+	isPayload bool
+}
+
+// searchedFieldsCache has the results of fieldsToSearch.
+var searchedFieldsCache sync.Map // from protoreflect.MessageDescriptor to []searchedField
+
+func fieldsToSearch(descriptor protoreflect.MessageDescriptor) []searchedField {
+	if cached, ok := searchedFieldsCache.Load(descriptor); ok {
+		return cached.([]searchedField)
+	}
+	var fields []searchedField
+	for i := range descriptor.Fields().Len() {
+		field := descriptor.Fields().Get(i)
+		hasMessages := field.Message() != nil && !field.IsMap() // no map of the API has messages with payloads
+		if isPayload := isPayloadField(field); isPayload || (hasMessages && mayHoldPayload(field.Message(), nil)) {
+			fields = append(fields, searchedField{field, isPayload})
+		}
+	}
+	searchedFieldsCache.Store(descriptor, fields)
+	return fields
 }
 
 func (s *payloadSearch) visitEnds(awaited []*heddlev1.AwaitedRun, ends []*heddlev1.RunEnd) {
