@@ -28,6 +28,10 @@ type header struct {
 
 // plain is a name as names are compared.
 func plain(name string) string {
+	mayChange := func(r rune) bool { return r <= ' ' || r > '~' || ('A' <= r && r <= 'Z') }
+	if !strings.ContainsFunc(name, mayChange) { // Get comes here in each row, for each column that the table lacks.
+		return name
+	}
 	return norm.NFC.String(strings.ToLower(strings.Join(strings.Fields(trim(name)), " ")))
 }
 
