@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
@@ -56,11 +58,23 @@ func startSlowEngine(t *testing.T, responses map[string]string) *dial.Engine {
 		w.Header().Set("Content-Type", "application/json")
 		method := strings.TrimPrefix(r.URL.Path, "/heddle.v1.")
 		isPaginated := slices.Contains([]string{"JobService/List", "WorkflowService/List", "ScheduleService/List"}, method)
+		respond := func(text string) {
+			response := []byte(text)
+			if r.Header.Get("Content-Type") == "application/proto" { // a search for jobs
+				page := &heddlev1.JobServiceListResponse{}
+				if err := protojson.Unmarshal(response, page); err != nil {
+					t.Error(err)
+				}
+				response, _ = proto.Marshal(page)
+				w.Header().Set("Content-Type", "application/proto")
+			}
+			w.Write(response)
+		}
 		switch {
 		case isPaginated && !strings.Contains(string(body), "second page"):
-			io.WriteString(w, `{"nextPageToken": "second page"}`)
+			respond(`{"nextPageToken": "second page"}`)
 		case isPaginated || responses[method] != "":
-			io.WriteString(w, cmp.Or(responses[method], "{}"))
+			respond(cmp.Or(responses[method], "{}"))
 		default:
 			w.WriteHeader(http.StatusNotFound)
 			io.WriteString(w, `{"code": "not_found"}`)

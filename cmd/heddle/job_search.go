@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 
+	"connectrpc.com/connect"
+
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 )
@@ -29,18 +31,29 @@ var (
 func (p *program) eachJobOf(ctx context.Context, e *dial.Engine, f *heddlev1.JobFilter, wanted string, do func(*heddlev1.Job) error) error {
 	line := p.progressLine()
 	defer line.Clear()
-	for token, read := "", int64(0); ; {
-		jobs, next, err := jobPageReader(ctx, e, f, false)(500, token)
+	req := &heddlev1.JobServiceListRequest{Filter: f, ByDue: true}
+	for read := int64(0); ; {
+		jobs, err := nextJobsOfSearch(ctx, e, req)
 		for i := 0; err == nil && i < len(jobs); i++ {
 			err = do(jobs[i])
 		}
-		token = next
 		read = read + int64(len(jobs))
-		if err != nil || token == "" {
+		if err != nil || req.GetPageToken() == "" {
 			return err
 		}
 		line.Show(fmt.Sprintf("looking for %s: %s read", wanted, howMany(read, "job")))
 	}
+}
+
+// nextJobsOfSearch reads one large page, and sets the request's token to that of the next page.
+func nextJobsOfSearch(ctx context.Context, e *dial.Engine, req *heddlev1.JobServiceListRequest) ([]*heddlev1.Job, error) {
+	req.PageSize = 500
+	res, err := e.BinaryJobs.List(ctx, connect.NewRequest(req))
+	if err != nil {
+		return nil, err
+	}
+	req.PageToken = res.Msg.GetNextPageToken()
+	return res.Msg.GetJobs(), nil
 }
 
 // withSearchLimit returns a function that calls do, and returns errSearchLimit once it has seen more than maxJobsSearched jobs.

@@ -195,19 +195,22 @@ func (l *leaveOutCall) runsWithMails(ctx context.Context, states []heddlev1.Stat
 	seen := map[string]bool{}
 	// A job that reads a file adds mails when it ends. Readers are listed first, so the search finds the reader or its mails.
 	for _, kind := range []string{placeholder.RunKind, "smtp"} {
-		pages := jobPageReader(ctx, l.e, &heddlev1.JobFilter{Kind: &kind, States: states}, false)
-		for token, more := "", true; more && len(runs) < maxRuns; more = token != "" {
-			jobs, next, err := pages(500, token)
+		req := &heddlev1.JobServiceListRequest{Filter: &heddlev1.JobFilter{Kind: &kind, States: states}}
+		for more := true; more && len(runs) < maxRuns; more = req.GetPageToken() != "" {
+			jobs, err := nextJobsOfSearch(ctx, l.e, req)
 			if err != nil {
 				return nil, err
 			}
 			for _, job := range jobs {
-				if run := job.GetWorkflowId(); !seen[run] && !job.GetLeftOut() && isWanted(job) {
+				run := job.GetWorkflowId()
+				if !seen[run] && !job.GetLeftOut() && isWanted(job) {
 					seen[run] = true
 					runs = append(runs, node{run, wholeRun})
 				}
+				if seen[run] { // With open states, the list is ordered by run, so the next page can skip the rest of this one.
+					req.BeforeWorkflowId = run
+				}
 			}
-			token = next
 		}
 	}
 	return runs, nil

@@ -230,7 +230,7 @@ func checkCondition(field string, text *string, maxBytes int) error {
 	return tables.CheckText(field, *text, maxBytes)
 }
 
-// parseIDs sets the workflow and the node from the ids in a request. If those name different
+// parseIDs sets the workflow, the node and the top from the ids in a request. If those name different
 // workflows, no job matches.
 func (f *jobFilter) parseIDs(req *heddlev1.JobServiceListRequest) error {
 	asked := req.GetFilter()
@@ -246,6 +246,13 @@ func (f *jobFilter) parseIDs(req *heddlev1.JobServiceListRequest) error {
 			f.matchesNothing = true
 		}
 		f.workflow = &id
+	}
+	if text := req.GetBeforeWorkflowId(); text != "" {
+		id, err := tables.ParseWorkflowID(text)
+		if err != nil {
+			return fmt.Errorf("before_workflow_id: %w", err)
+		}
+		f.top = paging.Key{ID: id}
 	}
 	if asked.GetId() != "" {
 		job, err := tables.ParseJobID(asked.GetId())
@@ -266,14 +273,16 @@ func (f *jobFilter) parseIDs(req *heddlev1.JobServiceListRequest) error {
 // narrowKeyRange sets floor and top from the conditions on the workflow, the node and the time of
 // creation. The id of a workflow begins with that time.
 func (f *jobFilter) narrowKeyRange(asked *heddlev1.JobFilter) {
+	lowerTop := func(createdAt time.Time) {
+		if key := (paging.Key{ID: uid.First(createdAt)}); key.Compare(f.top) < 0 {
+			f.top = key
+		}
+	}
 	if asked.GetTo() != nil {
-		f.top = paging.Key{ID: uid.First(laterOf(asked.GetTo().AsTime(), time.Unix(0, 0)))}
+		lowerTop(laterOf(asked.GetTo().AsTime(), time.Unix(0, 0)))
 	}
 	if f.openAt != nil {
-		createdLater := paging.Key{ID: uid.First(laterOf(*f.openAt, time.Unix(0, 0)).Add(time.Millisecond))}
-		if createdLater.Compare(f.top) < 0 {
-			f.top = createdLater
-		}
+		lowerTop(laterOf(*f.openAt, time.Unix(0, 0)).Add(time.Millisecond))
 	}
 	if asked.GetFrom() != nil {
 		f.floor = paging.Key{ID: uid.First(laterOf(asked.GetFrom().AsTime(), time.Unix(0, 0)))}

@@ -22,7 +22,8 @@ func asksByDue(req *heddlev1.JobServiceListRequest, f *jobFilter) bool {
 		rest.Queue = nil
 	}
 	onlyNotDue := f.states.Outcomes == 0 && !f.states.Blocked && !f.states.Available && !f.states.Running
-	return req.GetByDue() && !req.GetWithArgs() && req.WorkflowId == nil && proto.Size(rest) == 0 && onlyNotDue && !f.matchesNothing
+	hasNoOtherConditions := req.WorkflowId == nil && req.GetBeforeWorkflowId() == "" && proto.Size(rest) == 0
+	return req.GetByDue() && !req.GetWithArgs() && hasNoOtherConditions && onlyNotDue && !f.matchesNothing
 }
 
 // findByDue returns the next jobs whose time has not come, the one that is due first at the top.

@@ -211,11 +211,16 @@ func TestJobFilters(t *testing.T) {
 		for _, by := range []string{"kind", "queue", "error", "state"} {
 			checkGroups(t, s, f, by, want, len(states) > 0)
 		}
+		req.PageToken, req.BeforeWorkflowId = "", all[round%len(all)].GetWorkflowId()
+		want = slices.DeleteFunc(want, func(j *heddlev1.Job) bool { return j.GetWorkflowId() >= req.BeforeWorkflowId })
+		if got := pages(t, s, req); !slices.Equal(jobIDs(got), jobIDs(want)) {
+			t.Errorf("round %d, %v:\ngot  %v\nwant %v", round, req, jobIDs(got), jobIDs(want))
+		}
 	}
 	for _, bad := range []*heddlev1.JobServiceListRequest{
 		{Filter: &heddlev1.JobFilter{Batch: proto.Int32(3)}}, {PageToken: "AAAA"},
 		{Filter: &heddlev1.JobFilter{States: []heddlev1.State{heddlev1.State_STATE_FAILED}}, PageToken: paging.Token(paging.LastKey)},
-		{Filter: &heddlev1.JobFilter{WorkflowId: new("1")}},
+		{Filter: &heddlev1.JobFilter{WorkflowId: new("1")}}, {BeforeWorkflowId: "1"},
 	} {
 		if _, err := s.Jobs(context.Background(), bad); !errors.Is(err, model.ErrInvalid) {
 			t.Errorf("%v: %v", bad, err)

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -206,6 +207,26 @@ func TestLeaveOut(t *testing.T) {
 		o.client.Want(id, "mails/stage-1", heddlev1.State_STATE_FAILED)
 		o.wantMails("bob")
 	})
+}
+
+func TestLeaveOutFindsTheRunsBehindALargeOne(t *testing.T) {
+	t.Parallel()
+	o := chainOffice(t)
+	o.write("people.csv", people("ann"))
+	o.id(o.write("older.yaml", staged("older", byEmail, "")))
+	names := make([]string, 1600)
+	for i := range names {
+		names[i] = fmt.Sprint("reader", i)
+	}
+	o.write("people.csv", people(names...))
+	large := o.id(o.write("large.yaml", staged("large", byEmail, "")))
+
+	got := o.heddle("", "leave-out", large, "ann@example.com", "--verbose")
+	o.want(got, exitDone, "will still email ann@example.com")
+	if pages := strings.Count(got.err, "JobService/List"); pages > 3 {
+		t.Errorf("the search for other runs has read %d pages, want one for files and two for emails:\n%s", pages, got.err)
+	}
+	o.want(o.heddle("", "leave-out", "--all", "ann@example.com"), exitDone, "left out: mails/stage-1/ann@", "searched 2 runs")
 }
 
 func TestDropRows(t *testing.T) {

@@ -67,6 +67,9 @@ type Engine struct {
 	Live       heddlev1connect.LiveServiceClient
 	Stats      heddlev1connect.StatsServiceClient
 
+	// BinaryJobs is Jobs for long searches. It speaks Protobuf, which is several times as fast as the JSON of the others.
+	BinaryJobs heddlev1connect.JobServiceClient
+
 	target Target
 	at     string
 	caller *http.Client
@@ -102,8 +105,9 @@ func (t Target) Open() (*Engine, error) {
 		DialContext: dialer.Dialer{Timeout: dialTime}.DialContext,
 	}
 	caller := &http.Client{Transport: &firstReached{urls: urls, next: transport}, CheckRedirect: refuseRedirect}
+	interceptors := connect.WithInterceptors(t.Payloads, t.repeatWhileUpdating(), t.interceptor())
 	// Answers in JSON have arguments and results as text.
-	options := []connect.ClientOption{connect.WithProtoJSON(), connect.WithInterceptors(t.Payloads, t.repeatWhileUpdating(), t.interceptor())}
+	options := []connect.ClientOption{connect.WithProtoJSON(), interceptors}
 	at := urls[0].String()
 	return &Engine{
 		Access:     heddlev1connect.NewAccessServiceClient(caller, at, options...),
@@ -123,6 +127,7 @@ func (t Target) Open() (*Engine, error) {
 		Operations: heddlev1connect.NewOperationServiceClient(caller, at, options...),
 		Queues:     heddlev1connect.NewQueueServiceClient(caller, at, options...),
 		Sessions:   heddlev1connect.NewSessionServiceClient(caller, at, options...),
+		BinaryJobs: heddlev1connect.NewJobServiceClient(caller, at, interceptors),
 		target:     t, at: at, caller: caller,
 	}, nil
 }

@@ -693,9 +693,12 @@ type JobServiceListRequest struct {
 	// The sort order. Needs workflow_id. The engine may scan all of the workflow's jobs for each page.
 	Order JobOrder `protobuf:"varint,11,opt,name=order,proto3,enum=heddle.v1.JobOrder" json:"order,omitempty"`
 	// If true, replaced jobs are omitted; see Job.replaced.
-	HideReplaced  bool `protobuf:"varint,12,opt,name=hide_replaced,json=hideReplaced,proto3" json:"hide_replaced,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	HideReplaced bool `protobuf:"varint,12,opt,name=hide_replaced,json=hideReplaced,proto3" json:"hide_replaced,omitempty"`
+	// If set, only the jobs of runs with a lower ID are listed. It may change between pages, so a caller that pages from the
+	// newest job to the oldest can skip the rest of a large run.
+	BeforeWorkflowId string `protobuf:"bytes,13,opt,name=before_workflow_id,json=beforeWorkflowId,proto3" json:"before_workflow_id,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *JobServiceListRequest) Reset() {
@@ -810,6 +813,13 @@ func (x *JobServiceListRequest) GetHideReplaced() bool {
 		return x.HideReplaced
 	}
 	return false
+}
+
+func (x *JobServiceListRequest) GetBeforeWorkflowId() string {
+	if x != nil {
+		return x.BeforeWorkflowId
+	}
+	return ""
 }
 
 // JobFilter selects jobs. A job must match every field that is set. Setting a field to an empty string is an error,
@@ -2303,7 +2313,7 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\x14JobServiceGetRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"9\n" +
 	"\x15JobServiceGetResponse\x12 \n" +
-	"\x03job\x18\x01 \x01(\v2\x0e.heddle.v1.JobR\x03job\"\xd3\x03\n" +
+	"\x03job\x18\x01 \x01(\v2\x0e.heddle.v1.JobR\x03job\"\x81\x04\n" +
 	"\x15JobServiceListRequest\x12(\n" +
 	"\x06states\x18\x01 \x03(\x0e2\x10.heddle.v1.StateR\x06states\x12\x17\n" +
 	"\x04kind\x18\x02 \x01(\tH\x00R\x04kind\x88\x01\x01\x12\x19\n" +
@@ -2319,7 +2329,8 @@ const file_heddle_v1_queue_proto_rawDesc = "" +
 	"\x0ehide_internals\x18\n" +
 	" \x01(\bR\rhideInternals\x12)\n" +
 	"\x05order\x18\v \x01(\x0e2\x13.heddle.v1.JobOrderR\x05order\x12#\n" +
-	"\rhide_replaced\x18\f \x01(\bR\fhideReplacedB\a\n" +
+	"\rhide_replaced\x18\f \x01(\bR\fhideReplaced\x12,\n" +
+	"\x12before_workflow_id\x18\r \x01(\tR\x10beforeWorkflowIdB\a\n" +
 	"\x05_kindB\b\n" +
 	"\x06_queueB\x0e\n" +
 	"\f_workflow_id\"\xbf\v\n" +

@@ -966,6 +966,11 @@ export interface JobServiceListRequest {
   order?: JobOrder;
   /** If true, replaced jobs are omitted; see Job.replaced. */
   hideReplaced?: boolean;
+  /**
+   * If set, only the jobs of runs with a lower ID are listed. It may change between pages, so a caller that pages from the
+   * newest job to the oldest can skip the rest of a large run.
+   */
+  beforeWorkflowId?: string;
 }
 
 /**
