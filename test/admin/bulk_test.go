@@ -24,11 +24,15 @@ func (p *page) tick(text string) {
 // bulk presses a button of the bar for chosen jobs, and says yes.
 func (p *page) bulk(action, question string) {
 	p.t.Helper()
-	button := fmt.Sprintf(`[...document.querySelectorAll('[aria-label="Selected jobs"] button')].find((b) => b.innerText === %q)`, action)
-	p.settled()
-	p.clickAt(button)
+	p.bulkButton(action)
 	p.agree(question)
 	p.until(`document.querySelector('[aria-label="Selected jobs"]') === null`)
+}
+
+func (p *page) bulkButton(action string) {
+	p.t.Helper()
+	p.settled()
+	p.clickAt(fmt.Sprintf(`[...document.querySelectorAll('[aria-label="Selected jobs"] button')].find((b) => b.innerText === %q)`, action))
 }
 
 // Rows of the list are ticked one by one, and cancelled, run, dismissed and

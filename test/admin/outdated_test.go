@@ -3,6 +3,7 @@ package admin
 import (
 	"fmt"
 	"net/http"
+	"net/url"
 	"testing"
 
 	"github.com/heddle-io/heddle/engine"
@@ -88,6 +89,13 @@ func TestAListExplainsItsGreyRows(t *testing.T) {
 	p.bulk("Retry", "Retry 1 job?")
 	p.sees("Grey rows have changed, and are no longer in this list")
 	p.picture("grey-rows")
+
+	// The same holds in a run's own list.
+	run := s.finishBatch("spring", heddle.Failed, 0, "broken cy", "doubtful dee")
+	p.visit("/workflows/" + run.ID() + "?view=table&state=failed&kind=task&like=" + url.QueryEscape("the server is down"))
+	p.click("Retry only this cause")
+	p.agree("Retry 1 job?")
+	p.until(`document.querySelector("tr.gone [data-head=State]")?.innerText === "changed"`)
 }
 
 func TestEmptySearchesSayWhereTheyLooked(t *testing.T) {

@@ -73,7 +73,7 @@ func TestEachDryRunAgreesWithItsRealRun(t *testing.T) {
 				t.Parallel()
 				c := trials[name]
 				c.onlyWakes = strings.Contains(strings.ToLower(name), "run_now") || strings.Contains(name, "trigger")
-				c.onlyRecords = strings.Contains(name, "give_up")
+				c.onlyRecords = strings.Contains(strings.ToLower(name), "give_up")
 				s.stage(t, story).hold(c)
 			})
 		}
@@ -98,7 +98,7 @@ var (
 	}
 	countedActions = map[string][]string{
 		"ACTION_RETRY": {``, `, "downstream": true`}, "ACTION_CANCEL": {``, `, "force": true`}, "ACTION_DISMISS": {``, `, "skip": true`}, "ACTION_DELETE": {``},
-		"ACTION_RUN_NOW": {``}, "ACTION_DISMISS_MARK": {``}, "ACTION_POST": {`, "signal": "packed"`},
+		"ACTION_RUN_NOW": {``}, "ACTION_DISMISS_MARK": {``}, "ACTION_GIVE_UP": {``}, "ACTION_POST": {`, "signal": "packed"`},
 		"ACTION_RERUN":      {``, `, "only": true`, `, "unstarted": true`},
 		"ACTION_MOVE":       {`, "move": {"priority": 1}`},
 		"ACTION_RETRY_FROM": {`, "fromCall": "pay"`, `, "fromCall": "label"`},
@@ -136,7 +136,7 @@ func (s *scene) hold(c trial) {
 		repeats += int64(work[name] - times)
 	}
 	changed := looks(after) != looks(before) || !maps.Equal(work, workBefore) || s.calls() != callsBefore
-	changed = changed || c.onlyWakes && s.roundsOf(s.key) > roundsBefore || c.onlyRecords && err == nil
+	changed = changed || c.onlyWakes && s.roundsOf(s.key) > roundsBefore || c.onlyRecords && err == nil && jobs != 0
 	switch futile := strings.Contains(dry.notes, "would have the same outcome"); {
 	case futile && dry.jobs == 0:
 		if !maps.Equal(work, workBefore) || after[1].GetState() != before[1].GetState() {

@@ -97,6 +97,7 @@ func TestNoRepairReachesALeaderOfTheLastRelease(t *testing.T) {
 		"dry run of a move": errorOf(t, operations.Count, &heddlev1.OperationServiceCountRequest{Action: heddlev1.Action_ACTION_MOVE}),
 		"bulk retry":        inBulk(heddlev1.Action_ACTION_RETRY),
 		"bulk restart":      inBulk(heddlev1.Action_ACTION_RETRY_FROM),
+		"bulk give-up":      inBulk(heddlev1.Action_ACTION_GIVE_UP),
 		"bulk dismissal":    inBulk(heddlev1.Action_ACTION_DISMISS),
 	} {
 		wantRefusal(what, err, "finish the upgrade")

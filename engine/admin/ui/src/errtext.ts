@@ -64,7 +64,7 @@ export function faultsOfDecision(message: string, fields: readonly string[]): Fa
 
 /** Replaces the start of a refusal, such as "signal node ID/1: refused:", which only repeats what the user has asked for. */
 export function withoutCommand(message: string): string {
-  return message.replace(/^(?:[a-z ]+ \S+: )?(?:refused|not found): /, "Nothing was changed: ");
+  return message.replace(/^(?:[a-z ]+ \S+: )?(refused|not found): /, (_, why) => (why === "refused" ? "Nothing was changed: " : "Not found: "));
 }
 
 /** How many of the jobs that an operation has retried first did not succeed, according to its error. */
