@@ -17,7 +17,7 @@ import (
 
 var (
 	campaigns   = flag.String("campaigns", "", "compare these `senders` of a whole campaign, such as loop,go,file")
-	checkout    = flag.String("checkout", "..", "with -campaigns: the `directory` of the repository, in which make build has run")
+	checkout    = flag.String("checkout", "..", "with -campaigns or -commands: the `directory` of the repository, in which make build has run")
 	reminders   = flag.Bool("reminders", false, "with -campaigns: each recipient also gets a reminder")
 	suppressed  = flag.Int("suppressed", 1000, "with -campaigns: addresses on the workflow file's suppression list")
 	unsubscribe = flag.Duration("unsubscribe-every", 0, "with -campaigns: append an address to that list at this `interval`")
@@ -42,11 +42,35 @@ func emailText() string {
 }
 
 // compareCampaigns lets the senders take turns, and prints the ratios of their medians.
-func compareCampaigns(ctx context.Context) (err error) {
+func compareCampaigns(ctx context.Context) error {
 	names := strings.Split(*campaigns, ",")
 	if slices.ContainsFunc(names, func(name string) bool { return senders[name] == nil }) {
 		return fmt.Errorf("-campaigns is %q; list some of loop, go and file", *campaigns)
 	}
+	return withPostgres(ctx, func(postgres *pgembed.Server, dir string) error {
+		if err := buildGuide(ctx, dir); err != nil {
+			return err
+		}
+		rates, cpu := map[string][]float64{}, map[string][]float64{}
+		for range *rounds {
+			for _, name := range names {
+				r, err := runTrial(ctx, postgres, dir, *mails, func(ctx context.Context, t *trial) error { return t.sendAll(ctx, senders[name]) })
+				if err != nil {
+					return fmt.Errorf("%s: %w", name, err)
+				}
+				fmt.Printf("%-4s  %s\n", name, r)
+				rates[name], cpu[name] = append(rates[name], r.rate()), append(cpu[name], r.cpu().Seconds())
+			}
+		}
+		printRatio("rate", rates, "go", "loop")
+		printRatio("rate", rates, "file", "loop")
+		printRatio("CPU time", cpu, "file", "go")
+		return nil
+	})
+}
+
+// withPostgres calls measure with a new server, and a temporary directory.
+func withPostgres(ctx context.Context, measure func(postgres *pgembed.Server, dir string) error) error {
 	if *mails < 1 || *rounds < 1 || *size < 1 {
 		return errors.New("keep -mails, -rounds and -size above 0")
 	}
@@ -55,34 +79,23 @@ func compareCampaigns(ctx context.Context) (err error) {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if err := cmp.Or(os.Chmod(dir, 0o755), buildGuide(ctx, dir)); err != nil { // Postgres may run as another user
+	if err := os.Chmod(dir, 0o755); err != nil { // Postgres may run as another user
 		return err
 	}
 	postgres, err := pgembed.Start(ctx, pgembed.Config{Dir: filepath.Join(dir, "postgres"), Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, postgres.Stop(context.WithoutCancel(ctx))) }()
-	rates, cpu := map[string][]float64{}, map[string][]float64{}
-	for range *rounds {
-		for _, name := range names {
-			r, err := runTrial(ctx, postgres, dir, senders[name])
-			if err != nil {
-				return fmt.Errorf("%s: %w", name, err)
-			}
-			fmt.Printf("%-4s  %s\n", name, r)
-			rates[name], cpu[name] = append(rates[name], r.rate()), append(cpu[name], r.cpu().Seconds())
-		}
-	}
-	printRatio("rate", rates, "go", "loop")
-	printRatio("rate", rates, "file", "loop")
-	printRatio("CPU time", cpu, "file", "go")
-	return nil
+	err = measure(postgres, dir)
+	return errors.Join(err, postgres.Stop(context.WithoutCancel(ctx)))
+}
+
+func median[T cmp.Ordered](figures []T) T {
+	return slices.Sorted(slices.Values(figures))[len(figures)/2]
 }
 
 func printRatio(what string, figures map[string][]float64, of, to string) {
-	median := func(name string) float64 { return slices.Sorted(slices.Values(figures[name]))[len(figures[name])/2] }
 	if figures[of] != nil && figures[to] != nil {
-		fmt.Printf("%s, %s / %s: %.3f\n", what, of, to, median(of)/median(to))
+		fmt.Printf("%s, %s / %s: %.3f\n", what, of, to, median(figures[of])/median(figures[to]))
 	}
 }

@@ -17,11 +17,12 @@ type inbox struct {
 	strays int
 	lastAt time.Time
 
-	report chan string // receives the email to the team
+	first  chan time.Time // receives the arrival time of the first email to a customer
+	report chan string    // receives the email to the team
 }
 
 func newInbox(recipients int) *inbox {
-	return &inbox{copies: make([][2]uint8, recipients), report: make(chan string, 1)}
+	return &inbox{copies: make([][2]uint8, recipients), first: make(chan time.Time, 1), report: make(chan string, 1)}
 }
 
 // receive takes the RCPT command and the text of an email.
@@ -38,6 +39,9 @@ func (in *inbox) receive(command string, message []byte) {
 	isPersonal := bytes.Contains(message, []byte("Dear Reader "+number+","))
 	in.mu.Lock()
 	defer in.mu.Unlock()
+	if in.lastAt.IsZero() {
+		in.first <- time.Now()
+	}
 	in.lastAt = time.Now()
 	switch {
 	case err != nil || reader < 0 || reader >= len(in.copies) || !isPersonal:

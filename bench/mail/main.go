@@ -1,5 +1,5 @@
 // Command mail measures how fast Heddle sends email. It compares whole campaigns with a plain SMTP loop, or two builds of
-// the built-in worker with each other. See README.md.
+// the built-in worker with each other. It also measures the commands that manage a campaign. See README.md.
 package main
 
 import (
@@ -36,6 +36,8 @@ func main() {
 	run := compare
 	if *campaigns != "" {
 		run = compareCampaigns
+	} else if *commandSizes != "" {
+		run = measureCommands
 	}
 	err := run(ctx)
 	stop()

@@ -28,6 +28,9 @@ type trial struct {
 	dir      string
 	env      []string // tells programs about the servers
 
+	engineURL  string
+	recipients int
+
 	began time.Time
 	result
 }
@@ -53,14 +56,14 @@ func (r result) String() string {
 		each(r.cpu()), each(r.workerCPU), each(r.engineCPU), each(r.postgresCPU), each(r.commandCPU), r.workerMB, r.engineMB)
 }
 
-func runTrial(ctx context.Context, postgres *pgembed.Server, dir string, send func(context.Context, *trial) error) (_ result, err error) {
-	t := &trial{postgres: postgres, shop: filepath.Join(dir, "shop"), result: result{emails: *mails * len(subjects())}}
+func runTrial(ctx context.Context, postgres *pgembed.Server, dir string, recipients int, do func(context.Context, *trial) error) (_ result, err error) {
+	t := &trial{postgres: postgres, shop: filepath.Join(dir, "shop"), recipients: recipients, result: result{emails: recipients * len(subjects())}}
 	t.dir, err = os.MkdirTemp(dir, "trial")
 	if err != nil {
 		return result{}, err
 	}
 	defer os.RemoveAll(t.dir)
-	t.server, err = serve(*rtt, !*plain, newInbox(*mails))
+	t.server, err = serve(*rtt, !*plain, newInbox(recipients))
 	if err != nil {
 		return result{}, err
 	}
@@ -74,13 +77,19 @@ func runTrial(ctx context.Context, postgres *pgembed.Server, dir string, send fu
 		return result{}, err
 	}
 	defer stop()
+	err = do(ctx, t)
+	return t.result, err
+}
+
+// sendAll lets a sender send the whole campaign, and checks what has arrived.
+func (t *trial) sendAll(ctx context.Context, send func(context.Context, *trial) error) error {
 	t.began = time.Now()
 	if err := send(ctx, t); err != nil {
-		return result{}, err
+		return err
 	}
 	lastAt, err := t.server.inbox.check([2]uint8{1, uint8(len(subjects()) - 1)})
 	t.elapsed = lastAt.Sub(t.began)
-	return t.result, err
+	return err
 }
 
 // createDatabase replaces the previous trial's database, and fills the tables of the guide.
@@ -113,7 +122,7 @@ func (t *trial) createDatabase(ctx context.Context) error {
 	_, err = t.db.Exec(ctx, tables+fmt.Sprintf(`
 		INSERT INTO customers SELECT i, 'reader' || i || '@example.org', 'Reader ' || i FROM generate_series(0, %d) i;
 		UPDATE campaigns SET offer_subject = '%s', reminder_subject = '%s', offer_text = '%s', reminder_text = '%[4]s';
-		ANALYZE`, *mails-1, offerSubject, reminderSubject, emailText()))
+		ANALYZE`, t.recipients-1, offerSubject, reminderSubject, emailText()))
 	return err
 }
 
@@ -136,8 +145,9 @@ func (t *trial) startEngine(ctx context.Context) (stop func(), err error) {
 		_ = t.engine.Wait() // it reports the interrupt
 	}
 	for lines := bufio.NewScanner(out); lines.Scan(); {
-		if address := engineURL.FindString(lines.Text()); address != "" {
-			t.env = append(t.env, "HEDDLE_ENGINE="+address)
+		t.engineURL = engineURL.FindString(lines.Text())
+		if t.engineURL != "" {
+			t.env = append(t.env, "HEDDLE_ENGINE="+t.engineURL)
 			return stop, nil
 		}
 	}
@@ -148,20 +158,29 @@ func (t *trial) startEngine(ctx context.Context) (stop func(), err error) {
 // program returns the path of one of Heddle's programs.
 func program(name string) string { return filepath.Join(*checkout, "bin", name) }
 
-// measure runs a worker, and a command that starts the campaign. It returns the campaign's report.
-func (t *trial) measure(ctx context.Context, workerLine []string, start func(context.Context) (*exec.Cmd, error)) (report string, err error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	worker := command(ctx, t.env, workerLine[0], workerLine[1:]...)
+// startWorker starts a worker that lasts as long as ctx, and calls cancel if it ends earlier. stop ends both, and waits for the worker.
+func (t *trial) startWorker(ctx context.Context, cancel context.CancelCauseFunc, line []string) (worker *exec.Cmd, stop func(), err error) {
+	worker = command(ctx, t.env, line[0], line[1:]...)
 	if err := worker.Start(); err != nil {
-		return "", err
+		return nil, nil, err
 	}
 	gone := make(chan struct{})
 	go func() {
 		defer close(gone)
 		cancel(errors.Join(errors.New("the worker has ended"), worker.Wait()))
 	}()
-	defer func() { cancel(nil); <-gone }()
+	return worker, func() { cancel(nil); <-gone }, nil
+}
+
+// measure runs a worker, and a command that starts the campaign. It returns the campaign's report.
+func (t *trial) measure(ctx context.Context, workerLine []string, start func(context.Context) (*exec.Cmd, error)) (report string, err error) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	worker, stop, err := t.startWorker(ctx, cancel, workerLine)
+	if err != nil {
+		return "", err
+	}
+	defer stop()
 
 	t.began = time.Now()
 	engineBefore, postgresBefore := cpuTime(t.engine.Process.Pid), cpuTime(t.postgres.Pid())

@@ -52,20 +52,31 @@ func campaignFiles() map[string]string {
 	}
 }
 
-// sendFromFile exports the customers to a CSV file, and runs a workflow file with the built-in worker.
-func sendFromFile(ctx context.Context, t *trial) error {
+func (t *trial) writeCampaignFiles() error {
 	for name, text := range campaignFiles() {
 		if err := os.WriteFile(filepath.Join(t.dir, name), []byte(text), 0o600); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// builtInWorker returns the command line of the worker for the workflow files.
+func (t *trial) builtInWorker() []string {
+	return []string{program("worker"), "--allow-run", t.dir, "--smtp-addr", t.server.addr, "--smtp-security", "none"}
+}
+
+// sendFromFile exports the customers to a CSV file, and runs a workflow file with the built-in worker.
+func sendFromFile(ctx context.Context, t *trial) error {
+	if err := t.writeCampaignFiles(); err != nil {
+		return err
 	}
 	group, ctx := errgroup.WithContext(ctx)
 	done := make(chan struct{})
 	group.Go(func() error { return t.keepUnsubscribing(done) })
 	group.Go(func() error {
 		defer close(done)
-		worker := []string{program("worker"), "--allow-run", t.dir, "--smtp-addr", t.server.addr, "--smtp-security", "none"}
-		report, err := t.measure(ctx, worker, func(ctx context.Context) (*exec.Cmd, error) {
+		report, err := t.measure(ctx, t.builtInWorker(), func(ctx context.Context) (*exec.Cmd, error) {
 			return command(ctx, t.env, program("heddle"), "run", filepath.Join(t.dir, "offer.yaml")), t.exportCustomers(ctx)
 		})
 		if err != nil {
