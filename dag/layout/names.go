@@ -17,9 +17,20 @@ const (
 )
 
 // splitByNames splits the classes whose jobs have a few different names, and reports whether there were any.
-// Names that differ only in their numbers, such as "part 1" and "part 27", count as one.
+// Names that differ only in their numbers, such as "part 1" and "part 27", count as one. So do all email addresses.
 func splitByNames(s Structure, classes []int32) bool {
-	return splitByHash(s, classes, func(id dag.ID) uint64 { return hashWithoutNumbers(s.Name(id)) })
+	return splitByHash(s, classes, func(id dag.ID) uint64 {
+		if isEmailAddress(s.Name(id)) {
+			return 0
+		}
+		return hashWithoutNumbers(s.Name(id))
+	})
+}
+
+// isEmailAddress reports whether a name looks like "ada@example.org", unlike "deploy@prod" or "react@19.1".
+func isEmailAddress(name string) bool {
+	_, domain, _ := strings.Cut(name, "@")
+	return strings.Contains(domain, ".") && !isDigit(domain[len(domain)-1])
 }
 
 // splitByFirstWords splits a class if the first word in which its names differ has only a few values,

@@ -30,6 +30,8 @@ func TestNamesTellStepsFromCopies(t *testing.T) {
 		{"copies", named("chr21_part%04d", 40), "chr21_part*40@0"},
 		{"steps of copies", append(named("sort %d", 3), named("index %d", 2)...), "sort*3@0 index*2@0"},
 		{"copies by person", people, "mail*13@0"},
+		{"a few recipients", []dag.Def{{Name: "ada@example.org", Kind: "mail"}, {Name: "bob@example.com", Kind: "mail"}}, "mail*2@0"},
+		{"names with an at sign", []dag.Def{{Name: "deploy@test", Kind: "run"}, {Name: "react@19.1", Kind: "run"}}, "deploy@test*1@0 react@19.1*1@0"},
 		{"no names", []dag.Def{{Kind: "run"}, {Kind: "run"}}, "run*2@0"},
 		{"a name among none", []dag.Def{{Kind: "run"}, {Kind: "run"}, {Name: "last", Kind: "run"}}, "run*2@0 last*1@0"},
 		{"many numbers", named("2026-12-%d of 31", 3), "2026-12-… of 31*3@0"},
