@@ -20,7 +20,7 @@ ON CONFLICT DO NOTHING;
 
 -- name: Additions :many
 -- In the order of their nodes. at_once: with AddNow.
-SELECT first_node, nodes, by_node::int4 AS by_node, (strpos(key, '/') > 0)::bool AS at_once, coalesce(replaced, false)::bool AS replaced
+SELECT first_node, nodes, by_node::int4 AS by_node, (strpos(key, '/') > 0)::bool AS at_once, coalesce(replaced, false)::bool AS replaced, added_at
   FROM append_keys WHERE workflow_id = @id AND by_node > 0 AND (replaced OR NOT @only_replaced::bool) ORDER BY first_node;
 
 -- name: AdditionsToReplace :many

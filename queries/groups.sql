@@ -39,6 +39,8 @@ SELECT coalesce((@cards::int4[])[width_bucket(f.node, @los::int4[])], -1)::int4,
   FROM finished_jobs f WHERE f.workflow_id = @workflow_id AND f.node <= @last_node::int4 GROUP BY 1, 2, 3, 4;
 
 -- name: GroupBatchCounts :many
--- Batches of a workflow by card as in GroupCounts, state and outcome.
-SELECT coalesce((@cards::int4[])[width_bucket(b.node, @los::int4[])], -1)::int4 AS card, b.state, b.outcome, count(*) AS batches
-  FROM batches b WHERE b.workflow_id = @workflow_id GROUP BY 1, 2, 3;
+-- Batches of a workflow by state and outcome, and by card and repair as in GroupCounts.
+SELECT coalesce((@cards::int4[])[width_bucket(b.node, @los::int4[])], -1)::int4 AS card, b.state, b.outcome,
+       coalesce(width_bucket(b.started_at, @repair_times::timestamptz[]), 0)::int4 AS repairs_before, count(*) AS batches,
+       min(b.started_at)::timestamptz AS first_start, (max(b.finished_at) FILTER (WHERE b.started_at IS NOT NULL))::timestamptz AS last_end
+  FROM batches b WHERE b.workflow_id = @workflow_id GROUP BY 1, 2, 3, 4;

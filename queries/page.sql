@@ -44,19 +44,6 @@ WITH RECURSIVE chain AS (
 )
 SELECT chain.node FROM chain ORDER BY chain.step;
 
--- name: LastEndedMember :many
--- The direct member of a batch that ended last. What was skipped ended with the
--- one because of which it was, and comes only where there is nothing else. A job that has skipped itself did run.
-SELECT x.node FROM (
-    (SELECT f.node, f.finished_at, (f.outcome <> OutcomeSkipped() OR coalesce(f.flags, 0) & FlagSelfSkipped() <> 0) AS came FROM finished_jobs f
-      WHERE f.workflow_id = @workflow_id AND f.node BETWEEN @lo::int4 AND @hi::int4 AND COALESCE(f.batch, 0) = @batch::int4
-      ORDER BY came DESC, f.finished_at DESC, f.node DESC LIMIT 1)
-    UNION ALL
-    (SELECT b.node, b.finished_at, b.outcome <> OutcomeSkipped() AS came FROM batches b
-      WHERE b.workflow_id = @workflow_id AND b.node BETWEEN @lo::int4 AND @hi::int4 AND b.parent = @batch::int4 AND b.state = StateEnded() AND b.finished_at IS NOT NULL
-      ORDER BY b.outcome <> OutcomeSkipped() DESC, b.finished_at DESC, b.node DESC LIMIT 1)
-) x ORDER BY x.came DESC, x.finished_at DESC, x.node DESC LIMIT 1;
-
 -- name: LastReleased :many
 -- The open job that became due last; one whose time has not come, if there is no
 -- other; a parked flow, if there is none of those.

@@ -115,7 +115,7 @@ func (v *Views) readBatch(ctx context.Context, id uid.Workflow, node int32) (*he
 	}
 	resp.Blockers, err = v.readBlockers(ctx, row, now)
 	if err == nil {
-		err = v.showBatchPaths(ctx, resp.GetBlockers()...)
+		err = v.showOrigins(ctx, resp.GetBlockers()...)
 	}
 	return resp, err
 }

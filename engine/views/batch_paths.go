@@ -59,13 +59,27 @@ func (f batchPathFields) fill(ctx context.Context, q *db.Queries) error {
 	return nil
 }
 
-// showBatchPaths sets BatchPath of jobs.
-func (v *Views) showBatchPaths(ctx context.Context, jobs ...*heddlev1.Job) error {
+// showOrigins sets BatchPath of jobs, and corrects CreatedAt of those that were added to their run later.
+func (v *Views) showOrigins(ctx context.Context, jobs ...*heddlev1.Job) error {
 	paths := batchPathFields{}
+	var params db.AdditionTimesParams
+	byID := map[uid.Job]*heddlev1.Job{}
 	for _, job := range jobs {
-		if id, ok := target.ParseID(job.GetId()); ok {
-			paths.add(id.Workflow, job.GetBatch(), &job.BatchPath)
+		id, ok := target.ParseID(job.GetId())
+		if !ok {
+			continue
+		}
+		paths.add(id.Workflow, job.GetBatch(), &job.BatchPath)
+		if id.Node > 1 {
+			params.Ids, params.Nodes, byID[id] = append(params.Ids, id.Workflow), append(params.Nodes, id.Node), job
 		}
 	}
-	return paths.fill(ctx, v.readDB)
+	if err := paths.fill(ctx, v.readDB); err != nil || len(byID) == 0 {
+		return err
+	}
+	additions, err := v.readDB.AdditionTimes(ctx, params)
+	for _, a := range additions {
+		byID[uid.Job{Workflow: a.ID, Node: a.Node}].CreatedAt = tables.ProtoTimeOfColumn(a.AddedAt)
+	}
+	return err
 }

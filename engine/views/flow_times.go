@@ -2,7 +2,6 @@ package views
 
 import (
 	"context"
-	"math"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
@@ -68,9 +67,6 @@ func (v *Views) addFlowsToTimeline(ctx context.Context, id uid.Workflow, timelin
 	if err != nil {
 		return err
 	}
-	bucket := func(at time.Time) int32 {
-		return int32(min(max(math.Floor(at.Sub(timeline.from).Seconds()/timeline.bucketSeconds), -1), float64(timeline.buckets)))
-	}
 	for _, r := range rows {
 		card := timeline.cardSet.cardOf(r.Node)
 		began, ok := readCallTime(r.Head)
@@ -80,14 +76,14 @@ func (v *Views) addFlowsToTimeline(ctx context.Context, id uid.Workflow, timelin
 		until := int32(timeline.buckets)
 		switch {
 		case r.StartedAt.Valid:
-			until = bucket(r.StartedAt.Time)
+			until = timeline.bucketOf(r.StartedAt.Time)
 		case r.FinishedAt.Valid:
-			until = bucket(r.FinishedAt.Time) + 1
+			until = timeline.bucketOf(r.FinishedAt.Time) + 1
 			widenRow(timeline.rows[card], pgtype.Timestamptz{}, r.FinishedAt)
 		case granted[r.Node] != 0:
-			until = bucket(time.UnixMicro(granted[r.Node]))
+			until = timeline.bucketOf(time.UnixMicro(granted[r.Node]))
 		}
-		timeline.changeRunning(timeline.rows[card], min(bucket(began), until), 1)
+		timeline.changeRunning(timeline.rows[card], min(timeline.bucketOf(began), until), 1)
 		timeline.changeRunning(timeline.rows[card], until, -1)
 		widenRow(timeline.rows[card], tables.TimeParam(began), pgtype.Timestamptz{})
 	}

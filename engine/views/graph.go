@@ -226,7 +226,7 @@ func widenCardPeriod(card *heddlev1.Card, first, last pgtype.Timestamptz) {
 }
 
 // showBatchesOnCards gives each card with a single batch the state of that batch and the counts of its
-// members. On a card with several nodes, it adds the batches to the counts.
+// members. On a card with several nodes, it adds the batches to the counts and times.
 func (v *Views) showBatchesOnCards(ctx context.Context, f *cardFigures) error {
 	id, cs := f.id, f.cardSet
 	byNode := make(map[int32]*heddlev1.Batch, len(f.run.Batches))
@@ -263,7 +263,7 @@ func (v *Views) showBatchesOnCards(ctx context.Context, f *cardFigures) error {
 	if cs.merged == "" && cs.lastNode <= cs.lastLaidOut {
 		return nil
 	}
-	counts, err := v.readDB.GroupBatchCounts(ctx, db.GroupBatchCountsParams{WorkflowID: id, Los: cs.rangeStarts, Cards: cs.rangeCards})
+	counts, err := v.readDB.GroupBatchCounts(ctx, db.GroupBatchCountsParams{WorkflowID: id, Los: cs.rangeStarts, Cards: cs.rangeCards, RepairTimes: f.repairs})
 	if err != nil {
 		return err
 	}
@@ -274,6 +274,9 @@ func (v *Views) showBatchesOnCards(ctx context.Context, f *cardFigures) error {
 		}
 		tables.AddToCounts(f.cards[at].Counts, tables.BatchState(n.State, n.Outcome), n.Batches)
 		f.cards[at].Counts.Total += n.Batches
+		if n.FirstStart.Valid { // a batch starts before its jobs, so the card would otherwise take less time than one of its batches
+			f.addActivity(at, n.FirstStart.Time, n.LastEnd)
+		}
 	}
 	return nil
 }

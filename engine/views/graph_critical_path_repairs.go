@@ -36,11 +36,8 @@ func (p *pathWalk) crossRepairs(ctx context.Context) error {
 		if node == 0 {
 			continue
 		}
-		for _, dropped := range p.path[len(repaired):] {
-			delete(p.seen, dropped)
-		}
 		p.path = repaired
-		if err := p.walkFrom(ctx, node); err != nil {
+		if err := p.walkFrom(ctx, nodeEvent{node: node, at: p.nodes[node].FinishedAt.Time}); err != nil {
 			return err
 		}
 	}
@@ -48,10 +45,10 @@ func (p *pathWalk) crossRepairs(ctx context.Context) error {
 }
 
 // splitAt returns the part of the path that follows a pause, and until when the path itself was busy before that pause.
-func (p *pathWalk) splitAt(ctx context.Context, pause period) (repaired []int32, busyUntil time.Time, err error) {
+func (p *pathWalk) splitAt(ctx context.Context, pause period) (repaired []pathNode, busyUntil time.Time, err error) {
 	busyUntil = p.run.GetCreatedAt().AsTime()
-	for i, node := range p.path {
-		switch step := p.summaries[node]; {
+	for i := range p.path {
+		switch step := p.nodes[p.path[i].node]; {
 		case step.IsBatch:
 		case step.finishedBefore(pause.to):
 			busyUntil = laterOf(busyUntil, step.FinishedAt.Time)
@@ -59,7 +56,7 @@ func (p *pathWalk) splitAt(ctx context.Context, pause period) (repaired []int32,
 			repaired = p.path[:i+1]
 		}
 	}
-	attempts, err := p.v.readDB.AttemptsOf(ctx, db.AttemptsOfParams{WorkflowID: p.workflow.id, Nodes: repaired[max(0, len(repaired)-1):], MaxRows: maxTimelineAttempts})
+	attempts, err := p.q.AttemptsOf(ctx, db.AttemptsOfParams{WorkflowID: p.id, Nodes: nodesOf(repaired[max(0, len(repaired)-1):]), MaxRows: maxTimelineAttempts})
 	for _, a := range attempts {
 		if a.How == takenBackEndOffset+int16(dag.Failed) && !a.FinishedAt.Time.After(pause.from) {
 			busyUntil = laterOf(busyUntil, a.FinishedAt.Time)
@@ -71,14 +68,14 @@ func (p *pathWalk) splitAt(ctx context.Context, pause period) (repaired []int32,
 // lastWorkBefore returns the job or batch that finished last between a time and a pause, or 0. It ignores work that a
 // repaired node has released, such as an alert.
 func (p *pathWalk) lastWorkBefore(ctx context.Context, pause period, after time.Time) (int32, error) {
-	jobs, err := p.v.readDB.LastJobsWithin(ctx, db.LastJobsWithinParams{
-		ID: p.workflow.id, After: tables.TimeParam(after), Until: tables.TimeParam(pause.from), MaxRows: maxLastJobs,
+	jobs, err := p.q.LastJobsWithin(ctx, db.LastJobsWithinParams{
+		ID: p.id, After: tables.TimeParam(after), Until: tables.TimeParam(pause.from), MaxRows: maxLastJobs,
 	})
 	if err != nil {
 		return 0, err
 	}
 	wasRepaired := func(node int32) bool {
-		return node != 0 && (p.summaries[node] == nil || !p.summaries[node].finishedBefore(pause.to))
+		return node != 0 && (p.nodes[node] == nil || !p.nodes[node].finishedBefore(pause.to))
 	}
 	for _, job := range jobs {
 		work, err := p.outermostFinishedBefore(ctx, job, pause.to)
@@ -86,6 +83,9 @@ func (p *pathWalk) lastWorkBefore(ctx context.Context, pause period, after time.
 			return 0, err
 		}
 		upstream, err := p.releaseChain(ctx, work.ReleasedBy)
+		if err == nil {
+			err = p.load(ctx, upstream...)
+		}
 		if err != nil || !slices.ContainsFunc(upstream, wasRepaired) {
 			return work.Node, err
 		}
@@ -94,18 +94,14 @@ func (p *pathWalk) lastWorkBefore(ctx context.Context, pause period, after time.
 }
 
 // outermostFinishedBefore returns the outermost batch around a job that finished before a time, or else the job.
-func (p *pathWalk) outermostFinishedBefore(ctx context.Context, node int32, at time.Time) (outermost *nodeSummary, err error) {
+func (p *pathWalk) outermostFinishedBefore(ctx context.Context, node int32, at time.Time) (outermost *timedNode, err error) {
 	for ; node != 0; node = outermost.Batch {
-		err = p.loadSummaries(ctx, []int32{node})
-		next := p.summaries[node]
+		err = p.load(ctx, node)
+		next := p.nodes[node]
 		if err != nil || next == nil || !next.finishedBefore(at) {
 			break
 		}
 		outermost = next
 	}
 	return outermost, err
-}
-
-func (n *nodeSummary) finishedBefore(at time.Time) bool {
-	return n.FinishedAt.Valid && n.FinishedAt.Time.Before(at)
 }

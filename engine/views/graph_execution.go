@@ -15,7 +15,6 @@ import (
 	"github.com/heddle-io/heddle/dag/layout"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
-	"github.com/heddle-io/heddle/engine/views/paging"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -237,53 +236,4 @@ func (f *cardFigures) addTolerated(fs *failures, first *failure, jobs int64) {
 			}
 		}
 	}
-}
-
-// addWaitsToCards gives times to the cards with a single wait. No row stores when a wait started, since no worker runs it.
-func (v *Views) addWaitsToCards(ctx context.Context, f *cardFigures) error {
-	var keys []paging.Key
-	for _, card := range f.cards {
-		isWait := slices.Contains([]string{model.KindSleep, model.KindSignal, model.KindApproval, model.KindEnded}, card.GetKind())
-		if isWait && card.GetNode() != 0 && card.GetCounts().GetBlocked()+card.GetCounts().GetSkipped() == 0 {
-			keys = append(keys, paging.Key{ID: f.id, Node: card.GetNode()})
-		}
-	}
-	if len(keys) == 0 {
-		return nil
-	}
-	waits, err := readJobRows(ctx, v.readDB, keys)
-	if err != nil {
-		return err
-	}
-	var nodes []int32
-	for _, wait := range waits {
-		nodes = append(nodes, wait.ReleasedBy, wait.Batch)
-	}
-	related, err := v.readNodeSummaries(ctx, f.id, nodes, f.now)
-	for _, wait := range waits {
-		start := f.startOfWait(wait, related)
-		wasReleased := !wait.FinishedAt.Valid || wait.Flags&tables.FlagReleased != 0 && !start.After(wait.FinishedAt.Time)
-		if wasReleased && !start.IsZero() {
-			f.addActivity(f.cardSet.cardOf(wait.Node), start, wait.FinishedAt)
-		}
-	}
-	return err
-}
-
-// startOfWait returns when the wait's parent finished or its batch started. It returns zero if that is unknown.
-func (f *cardFigures) startOfWait(wait *jobRow, related map[int32]*nodeSummary) time.Time {
-	runStart := f.run.GetCurrent().GetStartedAt().AsTime()
-	start := runStart
-	if parent := related[wait.ReleasedBy]; parent != nil {
-		start = parent.FinishedAt.Time
-	} else if batch := related[wait.Batch]; batch != nil {
-		start = batch.StartedAt.Time
-	}
-	// A repair may have moved those times. A sleep's own length then shows when it started.
-	var options heddlev1.JobOptions
-	mayHaveMoved := len(f.repairs) > 0 && (start.IsZero() || !start.Before(f.repairs[0].Time))
-	if mayHaveMoved && wait.Route == model.RouteSleep && proto.Unmarshal(wait.Opts, &options) == nil && options.GetDelay() != nil {
-		return laterOf(wait.RunAt.Time.Add(-options.GetDelay().AsDuration()), runStart)
-	}
-	return start
 }

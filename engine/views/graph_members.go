@@ -148,7 +148,7 @@ func (v *Views) Members(ctx context.Context, id uid.Workflow, req *heddlev1.Memb
 		}
 		resp.Jobs = append(resp.Jobs, job)
 	}
-	return resp, errors.Join(v.showTroubles(ctx, resp.Jobs...), v.showBatchPaths(ctx, resp.Jobs...))
+	return resp, errors.Join(v.showTroubles(ctx, resp.Jobs...), v.showOrigins(ctx, resp.Jobs...))
 }
 
 // readCardMembers reads up to size nodes of a card that come after the given one. next is the node after

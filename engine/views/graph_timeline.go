@@ -3,6 +3,7 @@ package views
 import (
 	"context"
 	"fmt"
+	"math"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
@@ -76,7 +77,7 @@ func (v *Views) TimelineOf(ctx context.Context, id uid.Workflow, req *heddlev1.T
 		if next != 0 {
 			resp.NextPageToken = paging.Token(paging.Key{ID: id, Node: next})
 		}
-		resp.Jobs, err = v.readJobTimelines(ctx, shown, nodes)
+		resp.Jobs, err = v.readJobTimelines(ctx, shown, w, nodes)
 		if err != nil {
 			return nil, fmt.Errorf("timeline of workflow %s: %w", id, err)
 		}
@@ -88,6 +89,9 @@ func (v *Views) TimelineOf(ctx context.Context, id uid.Workflow, req *heddlev1.T
 	}
 	timeline := newTimelineBuilder(shown.cardSet, first, last, buckets)
 	if err := v.addJobsToTimeline(ctx, id, timeline); err != nil {
+		return nil, fmt.Errorf("timeline of workflow %s: %w", id, err)
+	}
+	if err := v.addWaitsToTimeline(ctx, shown, w, timeline); err != nil {
 		return nil, fmt.Errorf("timeline of workflow %s: %w", id, err)
 	}
 	if err := v.addBatchesToTimeline(ctx, id, timeline, w); err != nil {
@@ -168,6 +172,11 @@ func widenRow(row *heddlev1.TimelineRow, first, last pgtype.Timestamptz) {
 	if last.Valid && (row.LastEnd == nil || last.Time.After(row.LastEnd.AsTime())) {
 		row.LastEnd = tables.ProtoTimeOfColumn(last)
 	}
+}
+
+// bucketOf returns the bucket of a time. It is -1 before the first bucket, and their number after the last.
+func (t *timelineBuilder) bucketOf(at time.Time) int32 {
+	return int32(min(max(math.Floor(at.Sub(t.from).Seconds()/t.bucketSeconds), -1), float64(t.buckets)))
 }
 
 // changeRunning changes the number of running jobs from a bucket on. A change before the first bucket

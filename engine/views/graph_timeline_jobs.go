@@ -11,12 +11,19 @@ import (
 
 // readJobTimelines returns, for each node, the spans in which it waited and ran. For a job with several
 // attempts, the time of its first release is no longer stored, so its first wait is left out.
-func (v *Views) readJobTimelines(ctx context.Context, w *shownWorkflow, nodes []nodeRow) ([]*heddlev1.TimelineJob, error) {
-	var numbers []int32
+func (v *Views) readJobTimelines(ctx context.Context, w *shownWorkflow, run *heddlev1.Workflow, nodes []nodeRow) ([]*heddlev1.TimelineJob, error) {
+	var numbers, waitNumbers []int32
 	for _, n := range nodes {
 		if n.job != nil {
 			numbers = append(numbers, n.number)
 		}
+		if n.job != nil && n.job.Route < 0 {
+			waitNumbers = append(waitNumbers, n.number)
+		}
+	}
+	waits, err := v.readWaitPeriods(ctx, w.id, run, waitNumbers, w.now)
+	if err != nil {
+		return nil, err
 	}
 	attempts := make(map[int32][]db.AttemptsOfRow)
 	if len(numbers) > 0 {
@@ -48,6 +55,11 @@ func (v *Views) readJobTimelines(ctx context.Context, w *shownWorkflow, nodes []
 		}
 		if isStartedFlow {
 			spans = flowSpans(job)
+		}
+		if wait, isKnown := waits[n.number]; isKnown {
+			spans = []*heddlev1.Span{{From: tables.ProtoTime(wait.from), To: job.GetFinishedAt(), What: "waiting"}}
+		} else if n.job.Route < 0 {
+			spans = nil
 		}
 		timeline := &heddlev1.TimelineJob{Node: n.number, Name: job.Name, Kind: job.Kind, State: job.State, Spans: spans}
 		paths.add(w.id, job.GetBatch(), &timeline.BatchPath)

@@ -50,7 +50,10 @@ func (v *Views) Job(ctx context.Context, id uid.Job) (*heddlev1.Job, error) {
 		return nil, fmt.Errorf("job %s: %w", id, err)
 	}
 	if err := errors.Join(v.showTroubles(ctx, job), v.showTolerated(ctx, []jobRow{*row}, []*heddlev1.Job{job}),
-		v.showBatchPaths(ctx, job), v.showIfOutOfDate(ctx, id, job), v.showIfObsolete(ctx, id, job)); err != nil {
+		v.showOrigins(ctx, job), v.showIfOutOfDate(ctx, id, job), v.showIfObsolete(ctx, id, job)); err != nil {
+		return nil, fmt.Errorf("job %s: %w", id, err)
+	}
+	if err := v.showWaitStart(ctx, row, job, now); err != nil {
 		return nil, fmt.Errorf("job %s: %w", id, err)
 	}
 	keys := uniqueKeyFields{}

@@ -63,7 +63,7 @@ func (v *Views) Jobs(ctx context.Context, req *heddlev1.JobServiceListRequest) (
 	if err := v.showLastErrors(ctx, found.rows, resp.Jobs); err != nil {
 		return nil, fmt.Errorf("list jobs: %w", err)
 	}
-	if err := errors.Join(v.showTroubles(ctx, resp.Jobs...), v.showBatchPaths(ctx, resp.Jobs...), v.showTolerated(ctx, found.rows, resp.Jobs)); err != nil {
+	if err := errors.Join(v.showTroubles(ctx, resp.Jobs...), v.showOrigins(ctx, resp.Jobs...), v.showTolerated(ctx, found.rows, resp.Jobs)); err != nil {
 		return nil, fmt.Errorf("list jobs: %w", err)
 	}
 	if err := v.showArgs(ctx, resp.Jobs, req.GetWithArgs()); err != nil {

@@ -85,7 +85,7 @@ func (v *Views) readNodePage(ctx context.Context, id uid.Workflow, batch dag.ID,
 		}
 		resp.Jobs = append(resp.Jobs, view)
 	}
-	if err := errors.Join(v.showTroubles(ctx, resp.Jobs...), v.showBatchPaths(ctx, resp.Jobs...)); err != nil {
+	if err := errors.Join(v.showTroubles(ctx, resp.Jobs...), v.showOrigins(ctx, resp.Jobs...)); err != nil {
 		return nil, err
 	}
 	edges, err := v.readDB.EdgesAmong(ctx, db.EdgesAmongParams{WorkflowID: id, Children: numbers, MaxRows: maxEdgesOnPage})

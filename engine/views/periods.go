@@ -12,6 +12,12 @@ import (
 
 type period struct{ from, to time.Time }
 
+// clip returns the part of another period that lies within p. If there is none, it is an empty period at the nearer end of p.
+func (p period) clip(other period) period {
+	within := func(at time.Time) time.Time { return p.from.Add(min(max(at.Sub(p.from), 0), p.to.Sub(p.from))) }
+	return period{within(other.from), within(laterOf(other.from, other.to))}
+}
+
 // periods are sorted, and neither overlap nor touch.
 type periods []period
 
@@ -36,6 +42,9 @@ func (ps periods) overlap(with period) (total time.Duration) {
 	}
 	return total
 }
+
+// activeTimeIn returns how much of a period they do not cover.
+func (ps periods) activeTimeIn(p period) time.Duration { return p.to.Sub(p.from) - ps.overlap(p) }
 
 // gaps returns the periods between them.
 func (ps periods) gaps() (gaps periods) {

@@ -9,6 +9,7 @@ import (
 	"context"
 
 	"github.com/heddle-io/heddle/internal/uid"
+	"github.com/jackc/pgx/v5/pgtype"
 )
 
 const additionOfJob = `-- name: AdditionOfJob :many
@@ -53,7 +54,7 @@ func (q *Queries) AdditionOfJob(ctx context.Context, arg AdditionOfJobParams) ([
 }
 
 const additions = `-- name: Additions :many
-SELECT first_node, nodes, by_node::int4 AS by_node, (strpos(key, '/') > 0)::bool AS at_once, coalesce(replaced, false)::bool AS replaced
+SELECT first_node, nodes, by_node::int4 AS by_node, (strpos(key, '/') > 0)::bool AS at_once, coalesce(replaced, false)::bool AS replaced, added_at
   FROM append_keys WHERE workflow_id = $1 AND by_node > 0 AND (replaced OR NOT $2::bool) ORDER BY first_node
 `
 
@@ -68,6 +69,7 @@ type AdditionsRow struct {
 	ByNode    int32
 	AtOnce    bool
 	Replaced  bool
+	AddedAt   pgtype.Timestamptz
 }
 
 // In the order of their nodes. at_once: with AddNow.
@@ -86,6 +88,7 @@ func (q *Queries) Additions(ctx context.Context, arg AdditionsParams) ([]Additio
 			&i.ByNode,
 			&i.AtOnce,
 			&i.Replaced,
+			&i.AddedAt,
 		); err != nil {
 			return nil, err
 		}
@@ -104,7 +107,7 @@ WITH RECURSIVE gone AS (
     SELECT first_node, first_node + nodes - 1, true FROM append_keys k WHERE k.workflow_id = $2 AND k.replaced AND k.by_node > 0
     UNION
     SELECT a.first_node, a.first_node + a.nodes - 1, true
-      FROM gone g CROSS JOIN LATERAL (SELECT workflow_id, key, first_node, nodes, by_node, replaced, is_part FROM append_keys i WHERE i.workflow_id = $2 AND i.by_node BETWEEN g.lo AND g.hi AND i.replaced IS NULL OFFSET 0) a
+      FROM gone g CROSS JOIN LATERAL (SELECT workflow_id, key, first_node, nodes, by_node, replaced, is_part, added_at FROM append_keys i WHERE i.workflow_id = $2 AND i.by_node BETWEEN g.lo AND g.hi AND i.replaced IS NULL OFFSET 0) a
 )
 SELECT lo::int4 AS first_node, (hi - lo + 1)::int4 AS nodes FROM gone WHERE is_added
 `
@@ -227,7 +230,7 @@ WITH RECURSIVE gone AS (
     SELECT (r.id)::uuid AS id, (r.node)::int4 AS lo, (r.node)::int4 AS hi FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
     UNION
     SELECT a.workflow_id, a.first_node, a.first_node + a.nodes - 1
-      FROM gone g CROSS JOIN LATERAL (SELECT workflow_id, key, first_node, nodes, by_node, replaced, is_part FROM append_keys i WHERE i.workflow_id = g.id AND i.by_node BETWEEN g.lo AND g.hi AND i.replaced IS NULL OFFSET 0) a
+      FROM gone g CROSS JOIN LATERAL (SELECT workflow_id, key, first_node, nodes, by_node, replaced, is_part, added_at FROM append_keys i WHERE i.workflow_id = g.id AND i.by_node BETWEEN g.lo AND g.hi AND i.replaced IS NULL OFFSET 0) a
 ), keys AS (
     UPDATE append_keys a SET replaced = true, key = chr(31) || a.first_node || CASE WHEN strpos(a.key, '/') > 0 THEN '/' ELSE '' END
       FROM gone g WHERE a.workflow_id = ANY(ARRAY[g.id]) AND a.by_node BETWEEN g.lo AND g.hi AND a.replaced IS NULL

@@ -43,26 +43,37 @@ func (q *Queries) GetGroupRanges(ctx context.Context, workflowID uid.Workflow) (
 }
 
 const groupBatchCounts = `-- name: GroupBatchCounts :many
-SELECT coalesce(($1::int4[])[width_bucket(b.node, $2::int4[])], -1)::int4 AS card, b.state, b.outcome, count(*) AS batches
-  FROM batches b WHERE b.workflow_id = $3 GROUP BY 1, 2, 3
+SELECT coalesce(($1::int4[])[width_bucket(b.node, $2::int4[])], -1)::int4 AS card, b.state, b.outcome,
+       coalesce(width_bucket(b.started_at, $3::timestamptz[]), 0)::int4 AS repairs_before, count(*) AS batches,
+       min(b.started_at)::timestamptz AS first_start, (max(b.finished_at) FILTER (WHERE b.started_at IS NOT NULL))::timestamptz AS last_end
+  FROM batches b WHERE b.workflow_id = $4 GROUP BY 1, 2, 3, 4
 `
 
 type GroupBatchCountsParams struct {
-	Cards      []int32
-	Los        []int32
-	WorkflowID uid.Workflow
+	Cards       []int32
+	Los         []int32
+	RepairTimes []pgtype.Timestamptz
+	WorkflowID  uid.Workflow
 }
 
 type GroupBatchCountsRow struct {
-	Card    int32
-	State   int16
-	Outcome int16
-	Batches int64
+	Card          int32
+	State         int16
+	Outcome       int16
+	RepairsBefore int32
+	Batches       int64
+	FirstStart    pgtype.Timestamptz
+	LastEnd       pgtype.Timestamptz
 }
 
-// Batches of a workflow by card as in GroupCounts, state and outcome.
+// Batches of a workflow by state and outcome, and by card and repair as in GroupCounts.
 func (q *Queries) GroupBatchCounts(ctx context.Context, arg GroupBatchCountsParams) ([]GroupBatchCountsRow, error) {
-	rows, err := q.db.Query(ctx, groupBatchCounts, arg.Cards, arg.Los, arg.WorkflowID)
+	rows, err := q.db.Query(ctx, groupBatchCounts,
+		arg.Cards,
+		arg.Los,
+		arg.RepairTimes,
+		arg.WorkflowID,
+	)
 	if err != nil {
 		return nil, err
 	}
@@ -74,7 +85,10 @@ func (q *Queries) GroupBatchCounts(ctx context.Context, arg GroupBatchCountsPara
 			&i.Card,
 			&i.State,
 			&i.Outcome,
+			&i.RepairsBefore,
 			&i.Batches,
+			&i.FirstStart,
+			&i.LastEnd,
 		); err != nil {
 			return nil, err
 		}

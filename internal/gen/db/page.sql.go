@@ -960,52 +960,6 @@ func (q *Queries) JobActions(ctx context.Context, arg JobActionsParams) ([]JobAc
 	return items, nil
 }
 
-const lastEndedMember = `-- name: LastEndedMember :many
-SELECT x.node FROM (
-    (SELECT f.node, f.finished_at, (f.outcome <> 8 OR coalesce(f.flags, 0) & 67108864 <> 0) AS came FROM finished_jobs f
-      WHERE f.workflow_id = $1 AND f.node BETWEEN $2::int4 AND $3::int4 AND COALESCE(f.batch, 0) = $4::int4
-      ORDER BY came DESC, f.finished_at DESC, f.node DESC LIMIT 1)
-    UNION ALL
-    (SELECT b.node, b.finished_at, b.outcome <> 8 AS came FROM batches b
-      WHERE b.workflow_id = $1 AND b.node BETWEEN $2::int4 AND $3::int4 AND b.parent = $4::int4 AND b.state = 2 AND b.finished_at IS NOT NULL
-      ORDER BY b.outcome <> 8 DESC, b.finished_at DESC, b.node DESC LIMIT 1)
-) x ORDER BY x.came DESC, x.finished_at DESC, x.node DESC LIMIT 1
-`
-
-type LastEndedMemberParams struct {
-	WorkflowID uid.Workflow
-	Lo         int32
-	Hi         int32
-	Batch      int32
-}
-
-// The direct member of a batch that ended last. What was skipped ended with the
-// one because of which it was, and comes only where there is nothing else. A job that has skipped itself did run.
-func (q *Queries) LastEndedMember(ctx context.Context, arg LastEndedMemberParams) ([]int32, error) {
-	rows, err := q.db.Query(ctx, lastEndedMember,
-		arg.WorkflowID,
-		arg.Lo,
-		arg.Hi,
-		arg.Batch,
-	)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	var items []int32
-	for rows.Next() {
-		var node int32
-		if err := rows.Scan(&node); err != nil {
-			return nil, err
-		}
-		items = append(items, node)
-	}
-	if err := rows.Err(); err != nil {
-		return nil, err
-	}
-	return items, nil
-}
-
 const lastReleased = `-- name: LastReleased :many
 SELECT j.node FROM jobs j WHERE j.workflow_id = $1 AND (j.state = 1 OR j.flags & 8192 <> 0)
  ORDER BY j.state DESC, (j.run_at <= $2::timestamptz) DESC, j.run_at DESC, j.node DESC LIMIT 1

@@ -2011,13 +2011,16 @@ type Job struct {
 	Key        string `protobuf:"bytes,8,opt,name=key,proto3" json:"key,omitempty"`
 	State      State  `protobuf:"varint,9,opt,name=state,proto3,enum=heddle.v1.State" json:"state,omitempty"`
 	// The number of attempts counted so far, including those before a manual retry.
-	Attempt     int32                  `protobuf:"varint,10,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	MaxAttempts int32                  `protobuf:"varint,11,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
-	CreatedAt   *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
-	RunAt       *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=run_at,json=runAt,proto3" json:"run_at,omitempty"`
-	StartedAt   *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
-	FinishedAt  *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
-	Worker      string                 `protobuf:"bytes,16,opt,name=worker,proto3" json:"worker,omitempty"`
+	Attempt     int32 `protobuf:"varint,10,opt,name=attempt,proto3" json:"attempt,omitempty"`
+	MaxAttempts int32 `protobuf:"varint,11,opt,name=max_attempts,json=maxAttempts,proto3" json:"max_attempts,omitempty"`
+	// When the job was submitted, or added to its run. Unset if release 0.10.0 or earlier has added it. The calls of a
+	// flow have the time of their run.
+	CreatedAt *timestamppb.Timestamp `protobuf:"bytes,12,opt,name=created_at,json=createdAt,proto3" json:"created_at,omitempty"`
+	RunAt     *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=run_at,json=runAt,proto3" json:"run_at,omitempty"`
+	// When the latest attempt started. For a wait node, only JobService.Get sets it, to when the wait began, if that is known.
+	StartedAt  *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
+	FinishedAt *timestamppb.Timestamp `protobuf:"bytes,15,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
+	Worker     string                 `protobuf:"bytes,16,opt,name=worker,proto3" json:"worker,omitempty"`
 	// The job's error. In job lists, a retryable job has the error of its latest attempt. Any other waiting job in a list
 	// has the reason why it is held back, if a provider throttled its latest attempt.
 	Error string `protobuf:"bytes,17,opt,name=error,proto3" json:"error,omitempty"`

@@ -960,9 +960,14 @@ type PathStep struct {
 	FinishedAt *timestamppb.Timestamp `protobuf:"bytes,9,opt,name=finished_at,json=finishedAt,proto3" json:"finished_at,omitempty"`
 	// The total run time of the job's earlier attempts, without those that precede its latest rerun.
 	EarlierAttempts *durationpb.Duration `protobuf:"bytes,10,opt,name=earlier_attempts,json=earlierAttempts,proto3" json:"earlier_attempts,omitempty"`
-	// The part of the time between the previous job on the path and this job's completion that does not count toward the
-	// run's duration.
-	Idle *durationpb.Duration `protobuf:"bytes,11,opt,name=idle,proto3" json:"idle,omitempty"`
+	// The time since the previous step is divided into `idle`, which does not count toward the run's duration, `ran`, in
+	// which the job's attempts were running, and `waited`. `ran` and `waited` of all steps add up to the run's duration.
+	Idle   *durationpb.Duration `protobuf:"bytes,11,opt,name=idle,proto3" json:"idle,omitempty"`
+	Ran    *durationpb.Duration `protobuf:"bytes,12,opt,name=ran,proto3" json:"ran,omitempty"`
+	Waited *durationpb.Duration `protobuf:"bytes,13,opt,name=waited,proto3" json:"waited,omitempty"`
+	// The part of the run's duration that is attributed to this step. It is usually the sum of `ran` and `waited`. If the
+	// jobs of a batch have mostly waited to start, as in a long queue, the batch has all of their time, and they have none.
+	Share *durationpb.Duration `protobuf:"bytes,14,opt,name=share,proto3" json:"share,omitempty"`
 	// As in Job.
 	BatchPath     string `protobuf:"bytes,20,opt,name=batch_path,json=batchPath,proto3" json:"batch_path,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1076,6 +1081,27 @@ func (x *PathStep) GetIdle() *durationpb.Duration {
 	return nil
 }
 
+func (x *PathStep) GetRan() *durationpb.Duration {
+	if x != nil {
+		return x.Ran
+	}
+	return nil
+}
+
+func (x *PathStep) GetWaited() *durationpb.Duration {
+	if x != nil {
+		return x.Waited
+	}
+	return nil
+}
+
+func (x *PathStep) GetShare() *durationpb.Duration {
+	if x != nil {
+		return x.Share
+	}
+	return nil
+}
+
 func (x *PathStep) GetBatchPath() string {
 	if x != nil {
 		return x.BatchPath
@@ -1085,9 +1111,10 @@ func (x *PathStep) GetBatchPath() string {
 
 type CriticalPathResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The nodes on the path, from first to last.
+	// The nodes on the path, from first to last. Nodes that were skipped or cancelled before their turn are omitted.
+	// A node that a repair has reset can be a step more than once. Its `state`, `started_at` and `finished_at` are the latest ones.
 	Steps []*PathStep `protobuf:"bytes,1,rep,name=steps,proto3" json:"steps,omitempty"`
-	// True if the path has more than 1,000 steps. Only the latest steps are then returned.
+	// True if the path is too long, with more than 1,000 steps. Only the latest steps are then returned.
 	More          bool `protobuf:"varint,2,opt,name=more,proto3" json:"more,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1274,7 +1301,8 @@ type TimelineRow struct {
 	Group      int32                  `protobuf:"varint,1,opt,name=group,proto3" json:"group,omitempty"`
 	FirstStart *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=first_start,json=firstStart,proto3" json:"first_start,omitempty"`
 	LastEnd    *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=last_end,json=lastEnd,proto3" json:"last_end,omitempty"`
-	// The number of jobs that were running, and the number that failed, in each time bucket.
+	// The number of jobs that were running, and the number that failed, in each time bucket. A wait node, such as a
+	// sleep, counts as running while it waits.
 	Running []int32 `protobuf:"varint,4,rep,packed,name=running,proto3" json:"running,omitempty"`
 	Failed  []int32 `protobuf:"varint,5,rep,packed,name=failed,proto3" json:"failed,omitempty"`
 	Jobs    int32   `protobuf:"varint,6,opt,name=jobs,proto3" json:"jobs,omitempty"`
@@ -1378,8 +1406,8 @@ type Span struct {
 	From  *timestamppb.Timestamp `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
 	// Unset if the span is still in progress.
 	To *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
-	// The span type: "waiting" (due but not running), "delayed" (until run_at), "attempt", or "dismissed" (the moment at
-	// which someone dismissed the job).
+	// The span type: "waiting" (due but not running, or the whole time of a wait node), "delayed" (until run_at),
+	// "attempt", or "dismissed" (the moment at which someone dismissed the job).
 	What string `protobuf:"bytes,3,opt,name=what,proto3" json:"what,omitempty"`
 	// The attempt's status: a value of Attempt.how, or "succeeded", "failed", "cancelled" or "running".
 	How           string `protobuf:"bytes,4,opt,name=how,proto3" json:"how,omitempty"`
@@ -1852,7 +1880,7 @@ const file_heddle_v1_picture_proto_rawDesc = "" +
 	"workflowId\x12\x1b\n" +
 	"\tmax_cards\x18\x02 \x01(\x05R\bmaxCards\x12#\n" +
 	"\rhide_replaced\x18\x03 \x01(\bR\fhideReplaced\x12#\n" +
-	"\rmerge_batches\x18\x04 \x01(\bR\fmergeBatches\"\xe8\x03\n" +
+	"\rmerge_batches\x18\x04 \x01(\bR\fmergeBatches\"\xf9\x04\n" +
 	"\bPathStep\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\x05R\x04node\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\x05R\x05group\x12\x12\n" +
@@ -1868,7 +1896,10 @@ const file_heddle_v1_picture_proto_rawDesc = "" +
 	"finishedAt\x12D\n" +
 	"\x10earlier_attempts\x18\n" +
 	" \x01(\v2\x19.google.protobuf.DurationR\x0fearlierAttempts\x12-\n" +
-	"\x04idle\x18\v \x01(\v2\x19.google.protobuf.DurationR\x04idle\x12\x1d\n" +
+	"\x04idle\x18\v \x01(\v2\x19.google.protobuf.DurationR\x04idle\x12+\n" +
+	"\x03ran\x18\f \x01(\v2\x19.google.protobuf.DurationR\x03ran\x121\n" +
+	"\x06waited\x18\r \x01(\v2\x19.google.protobuf.DurationR\x06waited\x12/\n" +
+	"\x05share\x18\x0e \x01(\v2\x19.google.protobuf.DurationR\x05share\x12\x1d\n" +
 	"\n" +
 	"batch_path\x18\x14 \x01(\tR\tbatchPath\"U\n" +
 	"\x14CriticalPathResponse\x12)\n" +
@@ -1998,28 +2029,31 @@ var file_heddle_v1_picture_proto_depIdxs = []int32{
 	21, // 16: heddle.v1.PathStep.finished_at:type_name -> google.protobuf.Timestamp
 	25, // 17: heddle.v1.PathStep.earlier_attempts:type_name -> google.protobuf.Duration
 	25, // 18: heddle.v1.PathStep.idle:type_name -> google.protobuf.Duration
-	10, // 19: heddle.v1.CriticalPathResponse.steps:type_name -> heddle.v1.PathStep
-	21, // 20: heddle.v1.TimelineRequest.from:type_name -> google.protobuf.Timestamp
-	21, // 21: heddle.v1.TimelineRequest.to:type_name -> google.protobuf.Timestamp
-	21, // 22: heddle.v1.TimelineRow.first_start:type_name -> google.protobuf.Timestamp
-	21, // 23: heddle.v1.TimelineRow.last_end:type_name -> google.protobuf.Timestamp
-	25, // 24: heddle.v1.TimelineRow.run_time:type_name -> google.protobuf.Duration
-	21, // 25: heddle.v1.Span.from:type_name -> google.protobuf.Timestamp
-	21, // 26: heddle.v1.Span.to:type_name -> google.protobuf.Timestamp
-	20, // 27: heddle.v1.TimelineJob.state:type_name -> heddle.v1.State
-	14, // 28: heddle.v1.TimelineJob.spans:type_name -> heddle.v1.Span
-	21, // 29: heddle.v1.TimelineResponse.from:type_name -> google.protobuf.Timestamp
-	21, // 30: heddle.v1.TimelineResponse.to:type_name -> google.protobuf.Timestamp
-	13, // 31: heddle.v1.TimelineResponse.rows:type_name -> heddle.v1.TimelineRow
-	15, // 32: heddle.v1.TimelineResponse.jobs:type_name -> heddle.v1.TimelineJob
-	23, // 33: heddle.v1.TimelineResponse.current:type_name -> heddle.v1.Execution
-	26, // 34: heddle.v1.TimelineResponse.last_repair:type_name -> heddle.v1.Event
-	26, // 35: heddle.v1.EventsResponse.events:type_name -> heddle.v1.Event
-	36, // [36:36] is the sub-list for method output_type
-	36, // [36:36] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	25, // 19: heddle.v1.PathStep.ran:type_name -> google.protobuf.Duration
+	25, // 20: heddle.v1.PathStep.waited:type_name -> google.protobuf.Duration
+	25, // 21: heddle.v1.PathStep.share:type_name -> google.protobuf.Duration
+	10, // 22: heddle.v1.CriticalPathResponse.steps:type_name -> heddle.v1.PathStep
+	21, // 23: heddle.v1.TimelineRequest.from:type_name -> google.protobuf.Timestamp
+	21, // 24: heddle.v1.TimelineRequest.to:type_name -> google.protobuf.Timestamp
+	21, // 25: heddle.v1.TimelineRow.first_start:type_name -> google.protobuf.Timestamp
+	21, // 26: heddle.v1.TimelineRow.last_end:type_name -> google.protobuf.Timestamp
+	25, // 27: heddle.v1.TimelineRow.run_time:type_name -> google.protobuf.Duration
+	21, // 28: heddle.v1.Span.from:type_name -> google.protobuf.Timestamp
+	21, // 29: heddle.v1.Span.to:type_name -> google.protobuf.Timestamp
+	20, // 30: heddle.v1.TimelineJob.state:type_name -> heddle.v1.State
+	14, // 31: heddle.v1.TimelineJob.spans:type_name -> heddle.v1.Span
+	21, // 32: heddle.v1.TimelineResponse.from:type_name -> google.protobuf.Timestamp
+	21, // 33: heddle.v1.TimelineResponse.to:type_name -> google.protobuf.Timestamp
+	13, // 34: heddle.v1.TimelineResponse.rows:type_name -> heddle.v1.TimelineRow
+	15, // 35: heddle.v1.TimelineResponse.jobs:type_name -> heddle.v1.TimelineJob
+	23, // 36: heddle.v1.TimelineResponse.current:type_name -> heddle.v1.Execution
+	26, // 37: heddle.v1.TimelineResponse.last_repair:type_name -> heddle.v1.Event
+	26, // 38: heddle.v1.EventsResponse.events:type_name -> heddle.v1.Event
+	39, // [39:39] is the sub-list for method output_type
+	39, // [39:39] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_heddle_v1_picture_proto_init() }

@@ -1515,7 +1515,10 @@ export interface PathStep {
 }
 
 export interface CriticalPathResponse {
-  /** The nodes on the path, from first to last. Nodes that were skipped or cancelled before their turn are omitted. */
+  /**
+   * The nodes on the path, from first to last. Nodes that were skipped or cancelled before their turn are omitted.
+   * A node that a repair has reset can be a step more than once. Its `state`, `started_at` and `finished_at` are the latest ones.
+   */
   steps?: PathStep[];
   /** True if the path is too long, with more than 1,000 steps. Only the latest steps are then returned. */
   more?: boolean;

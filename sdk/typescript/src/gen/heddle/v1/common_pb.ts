@@ -1012,6 +1012,9 @@ export type Job = Message<"heddle.v1.Job"> & {
   maxAttempts: number;
 
   /**
+   * When the job was submitted, or added to its run. Unset if release 0.10.0 or earlier has added it. The calls of a
+   * flow have the time of their run.
+   *
    * @generated from field: google.protobuf.Timestamp created_at = 12;
    */
   createdAt?: Timestamp | undefined;
@@ -1022,6 +1025,8 @@ export type Job = Message<"heddle.v1.Job"> & {
   runAt?: Timestamp | undefined;
 
   /**
+   * When the latest attempt started. For a wait node, only JobService.Get sets it, to when the wait began, if that is known.
+   *
    * @generated from field: google.protobuf.Timestamp started_at = 14;
    */
   startedAt?: Timestamp | undefined;
