@@ -86,7 +86,7 @@ func (f *causeFinder) startOfWait(wait *timedNode, released nodeEvent) (start ti
 	batch := f.nodes[wait.Batch]
 	isCall := batch != nil && !batch.IsBatch
 	isKnown = !released.isTimeUnknown && !f.isExhausted() && !isCall
-	if by := f.nodes[released.node]; by != nil && by.WasReset && !wait.WasReset && !released.isStart {
+	if by := f.nodes[released.node]; by != nil && by.WasReset && !released.isStart {
 		// The wait may have started before that node was repaired, unless it needed the node's success.
 		isKnown = isKnown && wait.needsSuccesses && by.Node == wait.ReleasedBy
 	}

@@ -32,6 +32,16 @@ test("a wait for parents or a time is told apart from one for a worker", () => {
     [["Waited until it was due", 0, 60], ["Waited for its turn", 60, 62], ["Attempt 1 runs", 62, undefined]]);
 });
 
+test("a sleep lasts from its own start, and has no length if that is unknown", () => {
+  const sleep = { kind: "heddle.sleep", state: "STATE_SUCCEEDED", createdAt: at(0), finishedAt: at(512) } as const;
+  deepEqual(brief({ ...sleep, startedAt: at(492) }), [["Waited", 492, 512], ["Succeeded", 512, 512]]);
+  deepEqual(brief(sleep), [["Succeeded", 512, 512]]);
+});
+
+test("a job that an earlier release has added has no wait before its attempt", () => {
+  deepEqual(brief({ state: "STATE_RUNNING", runAt: at(60), startedAt: at(62) }), [["Attempt 1 runs", 62, undefined]]);
+});
+
 const all = (j: Parameters<typeof historyOf>[0]): string[] => historyOf(j).map((e) => (e.stretch ? e.stretch.what : `${describeDeed(j, e.deed).what} by ${e.deed.author}`));
 
 test("a retry by hand keeps the failure that it mends", () => {

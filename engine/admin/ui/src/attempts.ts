@@ -1,7 +1,7 @@
 // A job's life as stretches of time, read from its row, its attempts and what
 // people did to it.
 import { deedOf, noteOf, wasDone } from "./deeds.ts";
-import { capital, millis, nodeLabel } from "./format.ts";
+import { capital, isWaitKind, millis, nodeLabel } from "./format.ts";
 import type { Attempt, Event, Job } from "./gen/api.ts";
 import { ended, stateName, type StateName } from "./state.ts";
 
@@ -25,6 +25,7 @@ export interface Stretch {
 /** The stretches of a job's life, oldest first. */
 export function stretches(j: Job): Stretch[] {
   if (j.kind?.startsWith("flow:") && j.startedAt) return stretchesOfFlow(j);
+  if (isWaitKind(j.kind) && j.state !== "STATE_BLOCKED") return stretchesOfWait(j);
   const out: Stretch[] = [];
   const state = stateName(j.state);
   const finished = millis(j.finishedAt);
@@ -78,6 +79,18 @@ function stretchesOfFlow(j: Job): Stretch[] {
   return [{ state: "running", what: "The flow started", from: began, to: finished, waits: false }, ...events];
 }
 
+/** A wait, such as a sleep, is one stretch from its start, after its earlier ends. If its start is unknown, it has only an end. */
+function stretchesOfWait(j: Job): Stretch[] {
+  const end = (state: StateName, at: number, error: string | undefined): Stretch => (
+    { state, what: capital(state), from: at, to: at, waits: false, untimed: true, ...(error ? { error } : {}) }
+  );
+  const out = (j.attempts ?? []).map((a) => end(attemptStretch(a).state, millis(a.finishedAt) ?? 0, a.error)).reverse();
+  const [state, from, to] = [stateName(j.state), millis(j.startedAt), millis(j.finishedAt)];
+  if (from !== undefined) out.push({ state, what: to === undefined ? "Waiting" : "Waited", from, to, waits: true });
+  if (to !== undefined) out.push(end(state, to, j.error));
+  return out;
+}
+
 const waitsFor: Partial<Record<StateName, string>> = {
   blocked: "Waiting for its dependencies",
   scheduled: "Waiting until it is due",
@@ -89,7 +102,7 @@ const waitsFor: Partial<Record<StateName, string>> = {
 function waitsBeforeAttempt(j: Job, first: boolean, from: number, to: number): Stretch[] {
   const dueAt = millis(j.runAt);
   if (dueAt === undefined || dueAt < from + 1000 || dueAt >= to) return [waitStretch(first ? "Waited to start" : "Waited for the next attempt", from, to)];
-  return [waitStretch(!first ? "Waited for the next attempt" : j.releasedBy ? "Waited for its dependencies" : "Waited until it was due", from, dueAt), waitStretch("Waited for its turn", dueAt, to)];
+  return [waitStretch(!first ? "Waited for the next attempt" : j.releasedBy ? "Waited for its dependencies" : j.batch ? "Waited until it could start" : "Waited until it was due", from, dueAt), waitStretch("Waited for its turn", dueAt, to)];
 }
 
 function waitStretch(what: string, from: number, to: number): Stretch {

@@ -36,6 +36,7 @@ test("the times in a sentence of the engine are those of the reader", () => {
   const then = at - 29.5 * 86_400_000;
   equal(withLocalTimes("the job is due at 2026-12-27T00:26:17Z, in 30 days; it failed", then), `the job is due at ${shown}; it failed`);
   equal(withLocalTimes("it is waiting until 2026-12-27T01:26:17+01:00, for another 3s", then), `it is waiting until ${shown}`);
+  equal(withLocalTimes("the next one can start at 2026-12-27 00:26:17 UTC", then), `the next one can start at ${dateTime(at)}`);
   equal(withLocalTimes("due at 2026-99-99T00:26:17Z", then), "due at 2026-99-99T00:26:17Z");
 });
 

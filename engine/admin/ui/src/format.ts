@@ -118,6 +118,9 @@ export function withLocalTimes(text: string, now: number): string {
   return text.replace(/\b(until|due at) (\d{4}-\d\d-\d\dT[\d:]{8}(?:Z|[+-]\d\d:\d\d))(?:, (?:in|for another) (?:-?[\dhms.]+s|\d+ \w+s)\b)?/g, (found, word: string, at: string) => {
     const ms = Date.parse(at);
     return Number.isNaN(ms) ? found : `${word} ${dateTime(ms)} (${relative(ms, now)})`;
+  }).replace(/\b(\d{4}-\d\d-\d\d) ([\d:]{8}) UTC\b/g, (found, date: string, time: string) => {
+    const ms = Date.parse(`${date}T${time}Z`);
+    return Number.isNaN(ms) ? found : dateTime(ms);
   });
 }
 
@@ -211,4 +214,9 @@ export function capital(text: string): string {
 export function perSecondText(perSecond: number): string {
   if (perSecond > 0 && perSecond < 0.05) return "<0.1";
   return perSecond >= 10 || perSecond === 0 ? short(Math.round(perSecond)) : perSecond.toFixed(1);
+}
+
+/** Whether the jobs of a kind are waits, such as sleeps, which no worker runs. */
+export function isWaitKind(kind: string | undefined): boolean {
+  return kind === "heddle.sleep" || builtinKinds.some((k) => k.name === kind && k.awaits);
 }

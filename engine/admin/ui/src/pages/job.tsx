@@ -22,7 +22,7 @@ import { useLoad, type Loaded } from "../load.ts";
 import { optionFacts } from "../options.ts";
 import { FailedWaiters, TargetFact, TargetLink, useWaiters, Waiters, waitersTitle } from "../otherruns.tsx";
 import { go, href, query } from "../router.ts";
-import { needsExplanation, reasonsTitle, shownReasons } from "../reasons.ts";
+import { linkPrefixOf, needsExplanation, reasonsTitle, shownReasons } from "../reasons.ts";
 import { call } from "../rpc.ts";
 import { flowKindName } from "../standing.ts";
 import { ended, stateName } from "../state.ts";
@@ -235,7 +235,7 @@ function Reasons({ reasons, workflowId, parents }: { reasons: Reason[]; workflow
         {reasons.map((r) => (
           <li key={r.code}>
             <span class="grow"><Sentence text={r.text ?? r.code} runs={r.runs} />
-              {r.nodes?.length ? <span class="muted">: {r.nodes.slice(0, 20).map((n, i) => <>{i > 0 ? ", " : ""}<a href={href(`/workflows/${workflowId}`, { sel: n })}>{relativeLabel(n, parents)}</a></>)}{r.nodes.length > 20 ? ` and ${r.nodes.length - 20} more` : ""}</span> : null}
+              {r.nodes?.length ? <span class="muted">{linkPrefixOf(r.code, r.nodes)}{r.nodes.slice(0, 20).map((n, i) => <>{i > 0 ? ", " : ""}<a href={href(`/workflows/${workflowId}`, { sel: n })}>{relativeLabel(n, parents)}</a></>)}{r.nodes.length > 20 ? ` and ${r.nodes.length - 20} more` : ""}</span> : null}
             </span>
           </li>
         ))}
@@ -267,7 +267,7 @@ function Facts({ j, parents }: { j: Job; parents: Relative[] | undefined }): JSX
       {j.uses?.length ? <><dt>Uses</dt><dd>{j.uses.join(", ")}</dd></> : null}
       {j.queue && triesText(j) ? <><dt>{isFlow(j.kind) ? "Failed attempts" : "Attempts"}</dt><dd class="num">{triesText(j)}</dd></> : null}
       {j.worker ? <><dt>Worker</dt><dd>{j.worker}</dd></> : null}
-      <dt>Created</dt><dd><At at={j.createdAt} /></dd>
+      {j.createdAt ? <><dt>Created</dt><dd><At at={j.createdAt} /></dd></> : null}
       {!(isFlow(j.kind) && j.startedAt) && (millis(j.runAt) ?? 0) > (millis(j.createdAt) ?? 0) + 1000 ? <><dt>Due</dt><dd><At at={j.runAt} /></dd></> : null}
       {j.startedAt ? <><dt>Started</dt><dd><At at={j.startedAt} /></dd></> : null}
       {j.finishedAt ? <><dt>{j.dismissed ? "Counted as succeeded" : "Ended"}</dt><dd><At at={j.finishedAt} /></dd></> : null}

@@ -1,9 +1,8 @@
-// The critical path: what released what, back from the node that ended last.
+// The critical path: what waited for what, back from the node that ended last.
 import type { JSX } from "preact";
 import { useMemo } from "preact/hooks";
-import { thisInstant } from "../clock.ts";
-import { duration, nodeLabels, plural } from "../format.ts";
-import type { PathStep, Workflow } from "../gen/api.ts";
+import { duration, durationMillis, isWaitKind, nodeLabels, plural } from "../format.ts";
+import type { PathStep } from "../gen/api.ts";
 import { useLoad } from "../load.ts";
 import { call } from "../rpc.ts";
 import { choose } from "./choice.ts";
@@ -13,7 +12,6 @@ import type { Level } from "./level.ts";
 import { CARD_OPTIONS } from "../plan.ts";
 import type { Model } from "./model.ts";
 import { withoutShared } from "./names.ts";
-import { blamedFor, pathTimes } from "./pathtimes.ts";
 
 export interface CriticalPath {
   groups: ReadonlySet<number>;
@@ -32,8 +30,8 @@ export function useCriticalPath(id: string, level: Level, on: boolean, { running
     if (!answer) return nothing;
     const steps = answer.steps ?? [];
     const cards = steps.map((s) => level.groupsByCard.findIndex((groups) => groups.includes(s.group ?? 0))).filter((n) => n >= 0);
-    return { groups: new Set(cards), edges: edgesAlong(level.graph, cards), summary: <Summary run={workflow} steps={steps} more={answer.more ?? false} /> };
-  }, [on, level, answer, read.error, workflow?.lastRepair?.at]);
+    return { groups: new Set(cards), edges: edgesAlong(level.graph, cards), summary: <Summary steps={steps} more={answer.more ?? false} /> };
+  }, [on, level, answer, read.error]);
 }
 
 /** The edges that lead from step to step: between the cards, or the boxes around them. */
@@ -47,20 +45,19 @@ function edgesAlong(g: Graph, steps: readonly number[]): Set<Edge> {
   return out;
 }
 
-function Summary({ run, steps, more }: { run: Workflow | undefined; steps: readonly PathStep[]; more: boolean }): JSX.Element {
-  const all = pathTimes(steps, thisInstant(), run);
-  const [ran, before] = [all.reduce((n, s) => n + s.ran, 0), all.reduce((n, s) => n + s.before, 0)];
-  const longest = [...all].sort((a, b) => b.ran + b.before - a.ran - a.before).slice(0, 3).filter((s) => s.ran + s.before > 0);
-  const blamed = longest.map((s) => blamedFor(s, steps));
-  const names = withoutShared(nodeLabels([...blamed, ...all.map((s) => s.step)].slice(0, 50)));
+function Summary({ steps, more }: { steps: readonly PathStep[]; more: boolean }): JSX.Element {
+  const time = (d: string | undefined): number => durationMillis(d) ?? 0;
+  const total = (part: "ran" | "waited"): string => duration(steps.reduce((sum, s) => sum + time(s[part]), 0));
+  const longest = steps.filter((s) => time(s.share) > 0).sort((a, b) => time(b.share) - time(a.share)).slice(0, 3);
+  const names = withoutShared(nodeLabels([...longest, ...steps.filter((s) => !s.isBatch && !longest.includes(s))].slice(0, 50)));
   if (steps.length === 0) return <p class="wf-note">No job has been released yet, so there is no critical path.</p>;
   return (
     <div class="wf-note wf-critical">
-      <span><b>Critical path</b> · {more ? "last " : ""}{plural(steps.length, "step")} · ran {duration(ran)} · waited {duration(before)}</span>
+      <span><b>Critical path</b> · {more ? "last " : ""}{plural(steps.length, "step")} · ran {total("ran")} · waited {total("waited")}</span>
       {longest.length > 0 ? <span class="muted">longest:</span> : null}
       {longest.map((s, i) => (
-        <button key={s.step.node} type="button" class="link" onClick={() => choose({ node: blamed[i]!.node ?? 0 })}>
-          {blamed[i]!.isBatch ? "batch " : ""}{names[i]} <span class="num">{duration(s.ran + s.before)}</span>{!blamed[i]!.isBatch && s.before > s.ran ? " (mostly waiting)" : ""}
+        <button key={s.node} type="button" class="link" onClick={() => choose({ node: s.node ?? 0 })}>
+          {s.isBatch ? "batch " : ""}{names[i]} <span class="num">{duration(time(s.share))}</span>{!s.isBatch && !isWaitKind(s.kind) && time(s.waited) > time(s.ran) ? " (mostly waiting)" : ""}
         </button>
       ))}
     </div>

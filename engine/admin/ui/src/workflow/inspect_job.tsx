@@ -11,7 +11,7 @@ import { LongName } from "../components/longname.tsx";
 import { Failure } from "../components/notice.tsx";
 import { relativeLabel } from "../components/relatives.tsx";
 import { token } from "../filter.ts";
-import { duration, keyOfRun, kindLabel, millis, nodeLabel } from "../format.ts";
+import { duration, isWaitKind, keyOfRun, kindLabel, millis, nodeLabel } from "../format.ts";
 import type { Job, Relative } from "../gen/api.ts";
 import { harmlessClass, isFlow, jobHref, jobLabel, JobState, keyedLabel, triesText } from "../jobrow.tsx";
 import { useLoad } from "../load.ts";
@@ -69,7 +69,7 @@ export function InspectJob({ id, node, model }: { id: string; node: number; mode
         <dt>Kind</dt><dd><a href={href("/jobs", { q: token("kind", job.kind) })}>{kindLabel(job.kind)}</a></dd>
         <TargetFact of={job.target} />
         {job.queue ? <><dt>Queue</dt><dd>{job.queue}, priority {job.priority ?? 0}</dd>{triesText(job) ? <><dt>Attempts</dt><dd class="num">{triesText(job)}</dd></> : null}</> : null}
-        {took !== undefined ? <><dt>{!ended(state) ? "Running for" : "Ran"}</dt><dd class="num">{duration(took)}</dd></> : null}
+        {took !== undefined ? <><dt>{isWaitKind(job.kind) ? ended(state) ? "Waited" : "Waiting for" : ended(state) ? "Ran" : "Running for"}</dt><dd class="num">{duration(took)}</dd></> : null}
         {job.worker ? <><dt>Worker</dt><dd>{job.worker}</dd></> : null}
         {job.releasedBy ? <><dt>Came after</dt><dd><NodeLink node={job.releasedBy}>{relativeLabel(job.releasedBy, relatives.data?.before)}</NodeLink></dd></> : null}
         <dt>Number</dt><dd class="num">{node}</dd>

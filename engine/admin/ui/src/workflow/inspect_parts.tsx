@@ -6,7 +6,7 @@ import { StateIcon } from "../components/state.tsx";
 import { Sentence } from "../components/time.tsx";
 import { nodeLabels, number } from "../format.ts";
 import type { BatchName, Reason, Relative, State } from "../gen/api.ts";
-import { reasonsTitle } from "../reasons.ts";
+import { linkPrefixOf, reasonsTitle } from "../reasons.ts";
 import { param, setQuery, withQuery } from "../router.ts";
 import { shownItem } from "./choice.ts";
 import { isHarmlessNode, type Model } from "./model.ts";
@@ -80,7 +80,7 @@ export function ReasonList({ reasons, parents }: { reasons: Reason[]; parents: R
           <li key={text}>
             <Sentence text={text ?? code} runs={runs} />
             <span class="muted">
-              {nodes.slice(0, MAX_LINKED_NODES).map((n, i) => <>{i > 0 ? ", " : ": "}<NodeLink node={n}>{relativeLabel(n, parents)}</NodeLink></>)}
+              {nodes.slice(0, MAX_LINKED_NODES).map((n, i) => <>{i > 0 ? ", " : linkPrefixOf(code, nodes)}<NodeLink node={n}>{relativeLabel(n, parents)}</NodeLink></>)}
               {nodes.length > MAX_LINKED_NODES ? ` and ${nodes.length - MAX_LINKED_NODES} more` : ""}
             </span>
           </li>

@@ -6,7 +6,7 @@ import { thisInstant } from "../clock.ts";
 import { Icon } from "../components/icon.tsx";
 import { Failure } from "../components/notice.tsx";
 import { StateIcon } from "../components/state.tsx";
-import { dateTime, duration, millis, number, plural } from "../format.ts";
+import { dateTime, duration, isWaitKind, millis, number, plural } from "../format.ts";
 import type { Period, TimelineJob, TimelineResponse, Workflow } from "../gen/api.ts";
 import { useKeys } from "../keyboard.ts";
 import { useLoad } from "../load.ts";
@@ -121,7 +121,7 @@ function Chart({ id, model, scene, answer }: { id: string; model: Model; scene: 
     if (first < 0) first = rows.length;
     paintRows(to, rows, first, scrolled, size.h, ratio, {
       scale, to: until, now: model.running ? thisInstant() : undefined, ticks: marks, chosen: chosenKey, lead: (n) => stripState(scene, n),
-      isHarmless: (n) => isHarmless(scene.statuses[n]!.value),
+      isHarmless: (n) => isHarmless(scene.statuses[n]!.value), isWait: (n) => isWaitKind(g.cards[n]!.kind),
     }, inkOf(c));
   };
   const latest = useRef(paint);
@@ -196,7 +196,7 @@ function Chart({ id, model, scene, answer }: { id: string; model: Model; scene: 
             <button type="button" class="small" aria-label="Zoom in (+)" title="Zoom in (+), or hold Ctrl and turn the wheel" onClick={() => zoom(1.5)}><Icon name="plus" /></button>
             <button type="button" class="small" aria-label="Show the whole time (f)" title="Show the whole time (f)" onClick={() => setView(undefined)} disabled={!view}><Icon name="fit" /></button>
           </span>
-          <span class="muted num">{dateTime(scale.from)} · {duration(scale.to - scale.from)}</span>
+          <span class="muted num">{dateTime(scale.from)} · {duration(Math.max(0, Math.min(scale.to, until) - scale.from))}</span>
           <span class="grow" />
           <span class="wf-key muted" aria-hidden="true"><i data-what="waiting" />waits<i data-what="delayed" />not due yet<i data-what="attempt" />runs{rows.some((r) => r.pieces.some((p) => p.what === "dismissed")) ? <><i data-what="dismissed" />counted as succeeded</> : null}</span>
         </div>
@@ -217,7 +217,7 @@ function Chart({ id, model, scene, answer }: { id: string; model: Model; scene: 
             ref={canvas} role="img" aria-label="When each of the rows ran"
             onPointerMove={(e) => {
               const hit = rowUnder(e);
-              const lines = hit ? tooltipLines(hit.row, timeAt(scale, hit.x), timeAt(scale, hit.x + DIAMOND_RADIUS_PX), from, until, model.running) : [];
+              const lines = hit ? tooltipLines(hit.row, timeAt(scale, hit.x), timeAt(scale, hit.x + DIAMOND_RADIUS_PX), from, until, model.running, isWaitKind(g.cards[hit.row.group]!.kind)) : [];
               setTip(hit && lines.length > 0 ? { x: hit.x, y: hit.y, lines } : undefined);
             }}
             onPointerLeave={() => setTip(undefined)}
@@ -309,13 +309,18 @@ function JobLoader({ id, group, cardHasEnded, set, wanted }: { id: string; group
   return null;
 }
 
+const MIN_NAME_PX = 70;
+
 function Name({ row, name, room, scene, open, on }: { row: TimeRow; name: RowName; room: number; scene: Scene; open: boolean; on: boolean }): JSX.Element {
   const card = scene.graph.cards[row.group]!;
   const status = scene.statuses[row.group]!.value;
   const sel = row.node === 0 ? choiceOf(card) : card.node === row.node ? { node: row.node } : { card: card.first, node: row.node };
-  const count = row.node === 0 && card.size > 1 ? `×${number(card.size)}` : "";
-  // The button, the icon, the indent and the count take the rest.
-  const free = room - 64 - 14 * Math.min(row.depth, 5) - (count ? measureText(count, 12) + 6 : 0);
+  // The button, the icon and the indent take the rest. The count is omitted if it would leave too little of the name.
+  const forBoth = room - 64 - 14 * Math.min(row.depth, 5);
+  const size = `×${number(card.size)}`;
+  const besideCount = forBoth - measureText(size, 12) - 6;
+  const count = row.node === 0 && card.size > 1 && besideCount >= Math.min(measureText(name.text, 13), MIN_NAME_PX) ? size : "";
+  const free = count ? besideCount : forBoth;
   return (
     <li class={`${on ? "on" : ""} ${row.node ? "job" : ""}`} data-depth={Math.min(row.depth, 5)}>
       {row.opens
@@ -344,7 +349,7 @@ function Axis({ marks, scale }: { marks: readonly { at: number; text: string }[]
 }
 
 /** The lines of the tooltip for a row at a time. The mark of a dismissal counts if it is no further away than markReach is. */
-function tooltipLines(r: TimeRow, time: number, markReach: number, from: number, to: number, running: boolean): string[] {
+function tooltipLines(r: TimeRow, time: number, markReach: number, from: number, to: number, running: boolean, isWait: boolean): string[] {
   const when = `${time >= from ? "+" : "−"}${duration(Math.abs(time - from))}`;
   if (r.node !== 0) {
     const end = running ? thisInstant() : to;
@@ -364,7 +369,7 @@ function tooltipLines(r: TimeRow, time: number, markReach: number, from: number,
   if (n === undefined) return [];
   const failed = s.failed[i] ?? 0;
   if (n === 0 && failed === 0) return [];
-  return [r.label, `${number(n)} ran${failed > 0 ? `, ${number(failed)} failed` : ""}`, when];
+  return [r.label, `${number(n)} ${isWait ? "waited" : "ran"}${failed > 0 ? `, ${number(failed)} failed` : ""}`, when];
 }
 
 function TimeTip({ at, width }: { at: { x: number; y: number; lines: string[] }; width: number }): JSX.Element {

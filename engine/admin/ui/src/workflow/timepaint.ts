@@ -17,6 +17,8 @@ export interface PaintOptions {
   lead: (group: number) => StateName;
   /** Whether the failures of a group are all tolerated or resolved. */
   isHarmless: (group: number) => boolean;
+  /** Whether a group has waits, such as sleeps, instead of jobs that run. */
+  isWait: (group: number) => boolean;
 }
 
 export function paintRows(c: CanvasRenderingContext2D, rows: readonly TimeRow[], first: number, scrolled: number, height: number, ratio: number, s: PaintOptions, ink: TimelineColours): void {
@@ -59,6 +61,8 @@ export function paintRows(c: CanvasRenderingContext2D, rows: readonly TimeRow[],
   }
 }
 
+const WAITING_ALPHA = 0.45;
+
 /** When a row ended; now, if it has not. */
 function endOf(r: TimeRow, s: PaintOptions): number {
   const open = s.now !== undefined && s.lead(r.group) === "running";
@@ -96,7 +100,8 @@ function paintStrip(c: CanvasRenderingContext2D, r: TimeRow, y: number, s: Paint
   const of = r.strip;
   if (!of || of.running.length === 0) return;
   const bucketMs = (of.to - of.from) / of.running.length;
-  c.fillStyle = ink[s.lead(r.group)];
+  c.fillStyle = ink[s.isWait(r.group) ? "available" : s.lead(r.group)];
+  c.globalAlpha = s.isWait(r.group) ? WAITING_ALPHA : 1;
   // The scale is that of the highest visible bucket, so that a zoomed strip uses the full height.
   const first = Math.max(0, Math.floor((s.scale.from - of.from) / bucketMs));
   const seen = of.running.slice(first, Math.ceil((s.scale.to - of.from) / bucketMs));
@@ -113,6 +118,7 @@ function paintStrip(c: CanvasRenderingContext2D, r: TimeRow, y: number, s: Paint
     const h = Math.max(2, (v / top) * maxHeight);
     c.fillRect(x, base - h, w, h);
   }
+  c.globalAlpha = 1;
   c.fillStyle = ink.failed;
   for (let i = 0; i < of.failed.length; i++) {
     if (!of.failed[i]) continue;
@@ -145,7 +151,7 @@ function paintPieces(c: CanvasRenderingContext2D, r: TimeRow, y: number, s: Pain
       c.roundRect(x, mid - 6, w, 12, Math.min(3, w / 2));
       c.fill();
     } else {
-      c.globalAlpha = p.what === "waiting" ? 0.45 : 0.7;
+      c.globalAlpha = p.what === "waiting" ? WAITING_ALPHA : 0.7;
       if (p.what === "waiting") c.fillRect(x, mid - 2, w, 4);
       else for (let at = Math.max(x, 0); at < Math.min(x + w, s.scale.width); at += 6) c.fillRect(at, mid - 1, 3, 2);
       c.globalAlpha = 1;
