@@ -163,7 +163,7 @@ func TestCausesAndJobsOfARun(t *testing.T) {
 	p.picture("run-jobs")
 	p.click("Slowest first")
 	rowHas(0, "zoe@example.com")
-	p.press(`input[aria-label^="Find in the arguments"]`)
+	p.press(`input[aria-label^="Argument or error"]`)
 	p.types("ANN@\r")
 	rowHas(0, "succeeded")
 	p.misses("zoe@example.com")

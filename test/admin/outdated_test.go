@@ -105,10 +105,8 @@ func TestEmptySearchesSayWhereTheyLooked(t *testing.T) {
 	s.ended(run, heddle.Failed)
 	const hint = "If jobs store only an ID"
 
-	p := open(t, s.url, "/workflows/"+run.ID()+"?view=table&args=server", laptop)
-	p.sees("Only the arguments were searched", hint)
-	p.click("Search the errors of this run")
-	p.sees("the server is down")
+	p := open(t, s.url, "/workflows/"+run.ID()+"?view=table&args=cyd", laptop)
+	p.sees("The arguments and errors were searched", hint)
 
 	p.looksFor("ann@example.com")
 	p.sees("Nothing matches", hint)
@@ -124,9 +122,10 @@ func TestEmptySearchesSayWhereTheyLooked(t *testing.T) {
 	p.misses("No job matches")
 
 	shortID := run.ID()[28:]
-	p.visit("/workflows?search=" + shortID)
-	p.click("Search IDs and jobs too")
-	p.sees("Results for "+shortID, "digest")
+	p.visit("/workflows?search=bob")
+	p.sees("Only the names, unique keys and IDs of runs were searched")
+	p.click("Search jobs too")
+	p.sees("Results for bob", "broken bob render")
 	p.visit("/audit?type=all&run=" + shortID)
 	p.until(`document.querySelector("tbody")?.innerText.includes("digest")`)
 }

@@ -7,6 +7,7 @@ import { Tabs } from "../components/tabs.tsx";
 import { At } from "../components/time.tsx";
 import { plural } from "../format.ts";
 import type { Deed } from "../gen/api.ts";
+import { findIds } from "../ids.ts";
 import { useList } from "../page.ts";
 import { href, param, setQuery } from "../router.ts";
 import { call } from "../rpc.ts";
@@ -62,8 +63,7 @@ export function Page(): JSX.Element {
 
 /** Completes the short ID that lists show. Any other text is returned as it is, for the engine to refuse. */
 async function wholeId(text: string, signal: AbortSignal): Promise<string> {
-  if (!/^[0-9a-f][0-9a-f-]{5,34}$/i.test(text)) return text;
-  const { ids = [] } = await call("WorkflowService/FindIds", { prefix: text, limit: 2 }, signal);
+  const ids = await findIds(text, signal);
   return ids.length === 1 ? ids[0]!.split("/")[0]! : text;
 }
 

@@ -10,6 +10,7 @@ import { globalSearchOf, ID_HINT, token } from "../filter.ts";
 import { isRecord } from "../format.ts";
 import { useSubject } from "../frame.tsx";
 import type { Job, JobFilter, ListRequest, Workflow } from "../gen/api.ts";
+import { findIds } from "../ids.ts";
 import { jobColumns, jobHref } from "../jobrow.tsx";
 import { useLoad, type Loaded } from "../load.ts";
 import { useList, type List } from "../page.ts";
@@ -127,8 +128,8 @@ function useJobs(filter: JobFilter | false): List<Job> {
 
 /** What has an id that begins or ends with the text. A node may follow, behind a slash. */
 function useIds(text: string): Loaded<{ workflows: Workflow[]; jobs: Job[] }> {
-  return useLoad(/^[0-9a-f][0-9a-f-]{5,35}(\/.+)?$/i.test(text) ? `ids ${text}` : "", async (signal) => {
-    const { ids = [] } = await call("WorkflowService/FindIds", { prefix: text, limit: ROWS_PER_SECTION }, signal);
+  return useLoad(text && `ids ${text}`, async (signal) => {
+    const ids = await findIds(text, signal);
     const [runs, nodes] = [ids.filter((id) => !id.includes("/")), ids.filter((id) => id.includes("/"))];
     return {
       workflows: await Promise.all(runs.map(async (workflowId) => (await call("WorkflowService/Get", { workflowId }, signal)).workflow ?? {})),

@@ -70,7 +70,7 @@ function columns(limits: Limit[], ask: (a: FormRequest) => void): Column<Resourc
 /** When the next job that uses it can start. */
 function Next({ of }: { of: Resource }): JSX.Element {
   if (of.closedUntil) return <><span class="tag warn">closed</span> opens <Ago at={of.closedUntil} /></>;
-  if (!of.full) return <span class="muted">now</span>;
+  if (!of.full) return <span class="muted">not delayed by a limit</span>;
   return <><span class="tag warn">full</span> {of.opensAt ? <Ago at={of.opensAt} /> : "when a job ends"}</>;
 }
 

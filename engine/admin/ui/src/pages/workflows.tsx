@@ -8,6 +8,7 @@ import { Table } from "../components/table.tsx";
 import { Tabs } from "../components/tabs.tsx";
 import { shortCount } from "../format.ts";
 import type { JobFilter, Workflow } from "../gen/api.ts";
+import { findIds } from "../ids.ts";
 import { totals } from "../live.ts";
 import { useList } from "../page.ts";
 import { href, param, setQuery } from "../router.ts";
@@ -27,7 +28,10 @@ export function WorkflowsPage(): JSX.Element {
   const wrong = typeof period === "string" ? period : wrongState;
   const list = useList<Workflow>(wrong ? "" : `workflows ${state} ${JSON.stringify([text, chips])}`, async (page, signal) => {
     const answer = await call("WorkflowService/List", { ...page, ...(period as Pick<JobFilter, "from" | "to">), states, search: text, name, unique, tag, nameStart: start, wholeFlows: true, withCauses: true }, signal);
-    return { rows: answer.workflows ?? [], next: answer.nextPageToken ?? "", searchedBackTo: answer.searchedBackTo };
+    const isOnlyText = !page.pageToken && states.length + chips.length === 0;
+    const byId = isOnlyText ? await runsWithId(text, signal) : [];
+    const others = (answer.workflows ?? []).filter((w) => !byId.some(({ id }) => id === w.id));
+    return { rows: [...byId, ...others], next: answer.nextPageToken ?? "", searchedBackTo: answer.searchedBackTo };
   }, (w) => w.id ?? "");
   const filtered = state !== "" || text !== "" || chips.length > 0;
   const tabs = [
@@ -39,7 +43,7 @@ export function WorkflowsPage(): JSX.Element {
       <SectionHeading />
       <Tabs name="state" label="Runs by state" now={state} tabs={tabs} />
       <div class="row">
-        <NameFilter value={text} label="Name or key, created:2h or tag:urgent" set={search} />
+        <NameFilter value={text} label="Name, key or ID, created:2h or tag:urgent" set={search} />
         <Chips tokens={chips} remove={(t) => setQuery({ [t.name]: null, page: null })} />
         {state === "" && text === "" && chips.length === 1 ? <TagActions tag={tag} /> : null}
         <NewRowsButton list={list} word="run" />
@@ -59,6 +63,12 @@ export function WorkflowsPage(): JSX.Element {
   );
 }
 
+/** The runs whose ID begins or ends with a text. */
+async function runsWithId(text: string, signal: AbortSignal): Promise<Workflow[]> {
+  const ids = (await findIds(text, signal)).filter((id) => !id.includes("/"));
+  return Promise.all(ids.map(async (workflowId) => (await call("WorkflowService/Get", { workflowId }, signal)).workflow ?? {}));
+}
+
 function search(line: string): void {
   const terms = runSearchOf(line);
   if (typeof terms === "string") toast(terms, "error");
@@ -70,8 +80,9 @@ function Nothing({ text, terms }: { text: string; terms: string }): JSX.Element 
     <div class="panel empty">
       <h2>No run matches</h2>
       <p>{terms || "This page is past the end."}</p>
+      {text ? <p class="muted">Only the names, unique keys and IDs of runs were searched.</p> : null}
       <div class="row">
-        {text ? <a class="button" href={href("/find", { q: `"${text}"` })}>Search IDs and jobs too</a> : null}
+        {text ? <a class="button" href={href("/find", { q: `"${text}"` })}>Search jobs too</a> : null}
         <a class="button" href={href("/workflows")}>Show all</a>
       </div>
     </div>

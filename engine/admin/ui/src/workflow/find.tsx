@@ -4,6 +4,7 @@ import { useEffect, useRef, useState } from "preact/hooks";
 import { me } from "../access.ts";
 import { useSettled } from "../components/field.tsx";
 import { StateIcon } from "../components/state.tsx";
+import { ID_HINT } from "../filter.ts";
 import { nodeLabel, number } from "../format.ts";
 import type { Batch, Job } from "../gen/api.ts";
 import { useKeys } from "../keyboard.ts";
@@ -21,7 +22,7 @@ import { isInternal } from "./records.ts";
 /** The page reads the names of this many nodes, and finds any part of them. Beyond them, the engine finds whole names. */
 const MAX_INDEXED_NODES = 2000;
 const MAX_LISTED_MATCHES = 10;
-/** One search makes at most so many calls for names, and as many for arguments. */
+/** One search makes at most so many calls each for names, arguments and errors. */
 const MAX_SEARCH_PAGES = 10;
 
 interface Match {
@@ -65,8 +66,10 @@ export function Finder({ id, scene }: { id: string; scene: Scene }): JSX.Element
   const footer = error ?? (pending ? "Searching…"
     : matches.length > MAX_LISTED_MATCHES ? "There are more. Add a word to narrow them down."
     : gaveUp ? "This run is too large to search all of it here. Use the Jobs page to search further."
-    : partial ? `${matches.length === 0 ? "No job matches. " : ""}Beyond the first ${number(MAX_INDEXED_NODES)} nodes, only whole names and texts in arguments are found.`
-    : matches.length === 0 ? "No job matches." : "");
+    : [
+      matches.length === 0 ? `No job matches by its name${me.value?.payloadsHidden ? "." : `, arguments or error. ${ID_HINT}`}` : "",
+      partial ? `Beyond the first ${number(MAX_INDEXED_NODES)} nodes, a name must be given in full.` : "",
+    ].join(" ").trim());
   return (
     <div class="wf-find">
       <input
@@ -94,7 +97,7 @@ function Name({ text }: { text: string }): JSX.Element {
   return <span class="grow clip">{last}{last === text ? null : <span class="muted"> in {trimmed(text.slice(0, -last.length))}</span>}</span>;
 }
 
-/** The cards and jobs that have all words of a text in their name or kind, or the text in their arguments. An exact name comes first. */
+/** The cards and jobs that have all words of a text in their name or kind, or the text in their arguments or error. An exact name comes first. */
 function useMatches(id: string, scene: Scene, sought: string, active: boolean): { matches: Match[]; pending: boolean; partial: boolean; gaveUp: boolean; error: string | undefined } {
   const index = useLoad(active ? `names ${id}` : "", async (signal) => {
     const jobs: Job[] = [];
@@ -113,7 +116,7 @@ function useMatches(id: string, scene: Scene, sought: string, active: boolean): 
   const searched = useLoad<{ text: string; jobs: Job[]; done: boolean; gaveUp?: boolean }>(settled && index.data ? `search ${id} ${settled}` : "", async (signal, show) => {
     const jobs: Job[] = [];
     let gaveUp = false;
-    for (const filter of [...(partial ? [{ name: settled }] : []), ...(me.peek()?.payloadsHidden ? [] : [{ args: settled }])]) {
+    for (const filter of [...(partial ? [{ name: settled }] : []), ...(me.peek()?.payloadsHidden ? [] : [{ args: settled }, { error: settled }])]) {
       // One call reads only a part of a large workflow.
       let [pageToken, pages] = ["", 0];
       do {

@@ -1,5 +1,6 @@
 // The list of the jobs of a run, a batch or a card: as a view of the page, and shortened for the inspector.
 import type { JSX } from "preact";
+import { useEffect, useState } from "preact/hooks";
 import { isOperator, me } from "../access.ts";
 import { distinctFields } from "../args.ts";
 import { BulkBar, tickableRowsOf, tickedOf } from "../components/bulk.tsx";
@@ -11,7 +12,7 @@ import { StateIcon } from "../components/state.tsx";
 import { Table, type Column } from "../components/table.tsx";
 import { Took } from "../components/time.tsx";
 import { Export } from "../export.tsx";
-import { ID_HINT, statesOf, token, type Token } from "../filter.ts";
+import { ID_HINT, statesOf, type Token } from "../filter.ts";
 import { kindLabel, nodeLabel, nodeLabels, unescaped } from "../format.ts";
 import type { Job, JobFilter, JobOrder } from "../gen/api.ts";
 import { ErrorOrWorker, harmlessClass, hasRunTime, InBatch, JobName, JobState, JobSummary, JobTime, shownArgs, triesText } from "../jobrow.tsx";
@@ -19,7 +20,7 @@ import { useLoad } from "../load.ts";
 import { startBulk } from "../operations.ts";
 import { isTolerated } from "../outages.ts";
 import { useList, type PageOf } from "../page.ts";
-import { href, param, setQuery, withQuery } from "../router.ts";
+import { param, setQuery, withQuery } from "../router.ts";
 import { call } from "../rpc.ts";
 import { choiceWord, stateOf, states, tally } from "../state.ts";
 import { useTicks } from "../ticks.ts";
@@ -41,7 +42,7 @@ export function filterOfPart(id: string, { batch, card }: Part): JobFilter {
 
 /** A search also finds replaced jobs, since they may have sent the email in question. */
 async function readJobs(filter: JobFilter, order: JobOrder, page: { pageSize: number; pageToken?: string }, signal: AbortSignal): Promise<PageOf<Job>> {
-  const answer = await call("JobService/List", { ...page, filter, order, hideReplaced: !filter.args }, signal);
+  const answer = await call("JobService/List", { ...page, filter, order, hideReplaced: !filter.args && !filter.error }, signal);
   return { rows: answer.jobs ?? [], next: answer.nextPageToken ?? "", searchedBackTo: answer.searchedBackTo };
 }
 
@@ -78,12 +79,18 @@ export function JobsView({ id, model }: { id: string; model: Model }): JSX.Eleme
   const found = partInAddress();
   const part = typeof found === "object" ? found : undefined;
   const wrong = asked.wrong ?? (typeof found === "string" ? found : undefined);
+  // A text that is in no job's arguments is searched in the errors.
+  const [missedSearch, setMissedSearch] = useState("");
+  const search = JSON.stringify([id, args, kind, like, part, asked.states]);
+  const textFilter = !args ? {} : missedSearch === search ? { error: args } : { args };
   // The list of a cause has the jobs that the cause has counted, so it omits the resolved ones.
   const filter: JobFilter | undefined = wrong || !part ? undefined
-    : { ...filterOfPart(id, part), states: asked.states, ...(args ? { args } : {}), ...(kind ? { kind } : {}), ...(like ? { errorGroup: like, resolved: false } : {}) };
+    : { ...filterOfPart(id, part), states: asked.states, ...textFilter, ...(kind ? { kind } : {}), ...(like ? { errorGroup: like, resolved: false } : {}) };
   const order = isBySlowest ? "JOB_ORDER_SLOWEST_FIRST" : "JOB_ORDER_FAILED_FIRST";
   const list = useList<Job>(filter ? `jobs ${JSON.stringify(filter)} ${order}` : "", (page, signal) => readJobs(filter!, order, page, signal), (j) => j.id ?? "", rescanMs(model), "all");
   const jobs = list.rows.map((r) => r.row);
+  const hasMissed = Boolean(filter?.args && list.read.data && !list.read.stale) && jobs.length === 0 && !list.next && !param("page");
+  useEffect(() => { if (hasMissed) setMissedSearch(search); }, [hasMissed, search]);
   const waits = useWaits(jobs);
   const ticks = useTicks();
   const tickable = tickableRowsOf(list, (j) => j.id ?? "");
@@ -100,7 +107,7 @@ export function JobsView({ id, model }: { id: string; model: Model }): JSX.Eleme
   return (
     <div class="wf-view wf-list">
       <div class="row">
-        {me.value?.payloadsHidden ? null : <NameFilter name="Find jobs" label="Find in the arguments, such as customer: 33" value={args} set={(text) => setQuery({ args: text, ...firstPage })} />}
+        {me.value?.payloadsHidden ? null : <NameFilter name="Find jobs" label="Argument or error, such as customer: 33" value={args} set={(text) => setQuery({ args: text, ...firstPage })} />}
         <Chips tokens={chips} remove={(chip) => setQuery({ [chip.name]: null, ...firstPage })} />
         <span class="grow" />
         {batches.length > 0 ? (
@@ -134,7 +141,7 @@ export function JobsView({ id, model }: { id: string; model: Model }): JSX.Eleme
             {jobs.length === 0 ? (
               <p class="empty muted">
                 {list.next ? "No job matches so far." : "No job matches."}
-                {args && !list.next ? <> Only the arguments were searched. {ID_HINT} <a href={href("/jobs", { q: `${token("workflow", id)} ${token("error", args)}` })}>Search the errors of this run</a></> : null}
+                {filter?.error && !list.next ? ` The arguments and errors were searched. ${ID_HINT}` : null}
               </p>
             ) : (
               <Table<Job>
