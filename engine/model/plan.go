@@ -87,6 +87,8 @@ type Plan struct {
 	// SkippedHeldJobs counts the jobs that a give-up would skip. SkipsUncountedJobs is set instead if the run could not be simulated.
 	SkippedHeldJobs    int64
 	SkipsUncountedJobs bool
+	// JobsOfHeldRuns counts the waiting jobs of the runs whose holds a bulk give-up may end.
+	JobsOfHeldRuns int64
 
 	// EndsSleep is true if a sleep would end before its time. StartingEarly are its continuations.
 	EndsSleep     bool
@@ -303,6 +305,7 @@ func (p *Plan) Notes() []string {
 			`To provide a result, use "heddle dismiss --result" for a single job.`, p.ReadersOfZero))
 	}
 	noteCount(p.SkippedHeldJobs, "job", "%s that waited for a repair would be skipped.")
+	noteCount(p.JobsOfHeldRuns, "job", "Up to %s that waited for a repair would be skipped, unless other failures keep their run on hold.")
 	if p.SkipsUncountedJobs {
 		notes = append(notes, "All jobs that need this work to succeed would be skipped.")
 	}

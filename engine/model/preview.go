@@ -17,6 +17,8 @@ type Preview struct {
 	Decided []int32
 	// MayGrow is true if more jobs may run: a producer or an open batch can add them, or more can fail before the command is sent.
 	MayGrow bool
+	// IsIdle is true if a simulation has shown that no job runs without the command, so that none can still fail.
+	IsIdle bool
 	// HasBlocked is true if some of the work would first wait for other work.
 	HasBlocked bool
 	// MayShrink is true if fewer jobs may run, because failures or cancellations that the command leaves can keep the blocked

@@ -44,7 +44,7 @@ func (cs Commands) Retry(ctx context.Context, reign model.Reign, id uid.Workflow
 		if err == nil && plan.More {
 			err = r.completeLargePlan(db.New(cs.store.server.Read), plan)
 		}
-		if plan.Preview != nil && slices.ContainsFunc(r.request.Nodes, r.canGainFailures) {
+		if plan.Preview != nil && !plan.Preview.IsIdle && slices.ContainsFunc(r.request.Nodes, r.canGainFailures) {
 			plan.Preview.MayGrow = true
 		}
 	}

@@ -64,6 +64,7 @@ func (g *graph) preview() *model.Preview {
 func refinePreview(preview *model.Preview, sim *simulation) {
 	preview.Selections = slices.DeleteFunc(preview.Selections, func(s model.JobSelection) bool { return s.Waiting })
 	preview.HasBlocked, preview.MayShrink = false, false
+	preview.IsIdle = len(sim.runsAnyway) == 0
 	started := maps.Clone(sim.runs)
 	maps.DeleteFunc(started, func(id dag.ID, _ bool) bool { return sim.runsAnyway[id] })
 	reset := preview.Jobs

@@ -33,13 +33,15 @@ type dryRun struct {
 	spent   time.Duration // the time that the planner has taken so far
 	// unchecked has the jobs of a retry that the planner has not examined.
 	unchecked doubts.Search
+	heldRuns  map[uid.Workflow]bool // those that countHeldJobs has counted
 }
 
 func (v *Views) newDryRun(req *heddlev1.OperationServiceCountRequest, planner Planner) *dryRun {
 	return &dryRun{
-		v:       v,
-		planner: planner,
-		plan:    &model.Plan{Reached: map[uid.Job]bool{}, IsRepair: model.IsRepair(req.GetAction())},
+		v:        v,
+		planner:  planner,
+		heldRuns: map[uid.Workflow]bool{},
+		plan:     &model.Plan{Reached: map[uid.Job]bool{}, IsRepair: model.IsRepair(req.GetAction())},
 		req: &heddlev1.OperationServiceStartRequest{
 			Action:         req.GetAction(),
 			Force:          req.GetForce(),
@@ -114,6 +116,9 @@ func (d *dryRun) rowsThatWouldChange(ctx context.Context, rows []jobRow) ([]jobR
 	}
 	if action == heddlev1.Action_ACTION_RERUN { // its plan goes by pages, so that it can count more, but it refuses whole runs
 		changed = slices.DeleteFunc(changed, func(r jobRow) bool { return d.plan.RefusedRuns[r.WorkflowID] })
+	}
+	if action == heddlev1.Action_ACTION_GIVE_UP {
+		return changed, d.countHeldJobs(ctx, changed)
 	}
 	return changed, nil
 }

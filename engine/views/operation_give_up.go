@@ -48,6 +48,33 @@ func (v *Views) ResolvedHolds(ctx context.Context, jobs []model.OperationJob) (r
 	return resolved, nil
 }
 
+// countHeldJobs adds to a plan the waiting jobs of the runs that some failed jobs hold. It counts each run once.
+func (d *dryRun) countHeldJobs(ctx context.Context, rows []jobRow) error {
+	jobs := make([]model.OperationJob, len(rows))
+	for i := range rows {
+		jobs[i].ID = jobIDOf(&rows[i])
+	}
+	holdersByRun, err := d.v.holdersAround(ctx, jobs)
+	if err != nil {
+		return err
+	}
+	for run := range holdersByRun {
+		if d.heldRuns[run] {
+			continue
+		}
+		d.heldRuns[run] = true
+		waiting := &model.Preview{Run: run, Selections: []model.JobSelection{{Lo: 1, Hi: maxNode - 1, Batch: -1, Waiting: true}}}
+		cards, err := d.v.PlannedCards(ctx, waiting, nil)
+		if err != nil {
+			return err
+		}
+		for _, card := range cards {
+			d.plan.JobsOfHeldRuns += card.GetJobs()
+		}
+	}
+	return nil
+}
+
 // holdersAround returns the nodes that are on hold because of some jobs, by run.
 func (v *Views) holdersAround(ctx context.Context, jobs []model.OperationJob) (map[uid.Workflow]map[uid.Job]bool, error) {
 	var keys []paging.Key

@@ -157,7 +157,7 @@ func TestARerunAsksAgainIfItWouldRepeatMoreThanItSaid(t *testing.T) {
 }
 
 // Another failure keeps the last job from running, so the preview of one retry does not promise it.
-func TestAPreviewSaysUpTo(t *testing.T) {
+func TestAPreviewOmitsWhatAnotherFailureBlocks(t *testing.T) {
 	t.Parallel()
 	s := newRepairSite(t)
 	wf := heddle.NewWorkflow("import")
@@ -167,8 +167,30 @@ func TestAPreviewSaysUpTo(t *testing.T) {
 	p := open(t, s.url, "/workflows/"+r.ID(), laptop)
 	p.clickAt(cardNamed("broken sales, job"))
 	p.actInInspector("Retry")
-	p.plans("broken sales: run up to 1; publish: run up to 1")
-	p.sees("Run up to 2 jobs")
+	p.plans("broken sales: run 1")
+	p.sees("Will run 1 job")
 	p.until(`document.querySelector("dialog .notes").getBoundingClientRect().bottom <= document.querySelector("dialog .field").getBoundingClientRect().top`)
 	p.until(isWhole)
+}
+
+func TestAPreviewCountsHeldWork(t *testing.T) {
+	t.Parallel()
+	s := newRepairSite(t)
+	wf := heddle.NewWorkflow("launch")
+	first := wf.Batch("first")
+	first.HoldOnFailure()
+	first.Add(taskNamed("broken ann"))
+	second := addTasks(wf, "second", 0, "bob", "cyd")
+	second.After(first)
+	wf.Add(taskNamed("report")).After(second)
+	p := open(t, s.url, "/workflows/"+s.submit(wf).ID(), laptop)
+	p.sees("on hold")
+	p.act("Retry failed")
+	p.plans("bob: run 1; broken ann: run 1; cyd: run 1; report: run 1")
+	p.sees("Run 4 jobs")
+	p.click("Back")
+	p.act("Resolve")
+	p.sees("3 jobs that waited for a repair would be skipped")
+	p.agree("Resolve 1 job?")
+	p.sees("3 skipped")
 }

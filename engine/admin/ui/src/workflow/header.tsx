@@ -41,7 +41,7 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
   const forecast = useForecast(id, 0, model.running && ((w?.nodes ?? 0) > 1 || Boolean(w?.name))); // a lone job has no batch
   const causes = useCauses(id, model, {}, t.failed > 0);
   const waiters = useWaiters(id, Boolean(w?.finishedAt));
-  const actions = w ? workflowActions({ workflowId: id, label: keyOfRun(w) || name, state: model.state, paused: w.paused ?? false, failed: t.failed, cancelled: t.cancelled, open, isStopping: w.stopping ?? false, isForced: w.forced ?? false, isResolved: areResolved(causes) }) : [];
+  const actions = w ? workflowActions({ workflowId: id, label: keyOfRun(w) || name, state: model.state, paused: w.paused ?? false, failed: t.failed, cancelled: t.cancelled, open, held: w.onHold ?? false, isStopping: w.stopping ?? false, isForced: w.forced ?? false, isResolved: areResolved(causes) }) : [];
   return (
     <header class="wf-head">
       <div class="wf-title wf-inline">
