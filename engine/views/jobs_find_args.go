@@ -14,6 +14,7 @@ import (
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/uid"
 )
 
 // These constants bound how much of the arguments a list reads.
@@ -136,29 +137,45 @@ func countRowsWhoseArgsFit(rows []jobRow) int {
 	return len(rows)
 }
 
-// showArgs fills in the start of each job's arguments and, if whole is set, the whole arguments.
-// It also sets Undone for the jobs that had ended once before a command took that end back.
-func (v *Views) showArgs(ctx context.Context, jobs []*heddlev1.Job, whole bool) error {
-	p := db.ArgsOfJobsParams{Most: maxShownArgsBytes}
-	if whole {
-		p.Most = math.MaxInt32 - 1
-	}
+// keysOfJobs returns the workflow and the node of each job.
+func keysOfJobs(jobs []*heddlev1.Job) (ids []uid.Workflow, nodes []int32, err error) {
 	for _, j := range jobs {
 		id, err := tables.ParseWorkflowID(j.GetWorkflowId())
 		if err != nil {
-			return err
+			return nil, nil, err
 		}
-		p.WorkflowIds = append(p.WorkflowIds, id)
-		p.Nodes = append(p.Nodes, j.GetNode())
+		ids, nodes = append(ids, id), append(nodes, j.GetNode())
 	}
-	among := db.UndoneAmongParams{Ids: p.WorkflowIds, Nodes: p.Nodes}
-	among.First, among.Last = tables.BoundsOf(among.Ids)
+	return ids, nodes, nil
+}
+
+// showUndone sets Undone for the jobs that had ended once before a command took that end back.
+func (v *Views) showUndone(ctx context.Context, jobs []*heddlev1.Job) error {
+	ids, nodes, err := keysOfJobs(jobs)
+	if err != nil || len(jobs) == 0 {
+		return err
+	}
+	among := db.UndoneAmongParams{Ids: ids, Nodes: nodes}
+	among.First, among.Last = tables.BoundsOf(ids)
 	undone, err := v.readDB.UndoneAmong(ctx, among)
+	for _, i := range undone {
+		jobs[i].Undone = true
+	}
+	return err
+}
+
+// showArgs fills in the start of each job's arguments and, if whole is set, the whole arguments. It includes showUndone.
+func (v *Views) showArgs(ctx context.Context, jobs []*heddlev1.Job, whole bool) error {
+	if err := v.showUndone(ctx, jobs); err != nil {
+		return err
+	}
+	ids, nodes, err := keysOfJobs(jobs)
 	if err != nil {
 		return err
 	}
-	for _, i := range undone {
-		jobs[i].Undone = true
+	p := db.ArgsOfJobsParams{WorkflowIds: ids, Nodes: nodes, Most: maxShownArgsBytes}
+	if whole {
+		p.Most = math.MaxInt32 - 1
 	}
 	args, err := v.readArgs(ctx, p)
 	for i, all := range args {

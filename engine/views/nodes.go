@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/heddle-io/heddle/dag"
@@ -45,12 +46,14 @@ func (v *Views) Nodes(ctx context.Context, id uid.Workflow, batch dag.ID, req *h
 		return nil, err
 	}
 	resp, err := v.readNodePage(ctx, id, batch, tables.NewStateSet(req.GetStates()), after.Node, size, now)
-	if err == nil {
-		const wholeArgs = false
-		err = v.showArgs(ctx, resp.GetJobs(), wholeArgs)
-	}
 	if err == nil && req.GetWithAttempts() {
 		err = v.showAttemptsOnPage(ctx, id, resp)
+	}
+	if err == nil && req.GetWithoutArgs() {
+		err = v.showUndone(ctx, jobsThatMayBeUndone(resp))
+	} else if err == nil {
+		const wholeArgs = false
+		err = v.showArgs(ctx, resp.GetJobs(), wholeArgs)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("nodes of workflow %s: %w", id, err)
@@ -61,6 +64,14 @@ func (v *Views) Nodes(ctx context.Context, id uid.Workflow, batch dag.ID, req *h
 		}
 	}
 	return resp, nil
+}
+
+// jobsThatMayBeUndone omits the jobs of which the page shows that they have neither earlier attempts nor earlier arguments.
+func jobsThatMayBeUndone(page *heddlev1.NodesResponse) []*heddlev1.Job {
+	return slices.DeleteFunc(slices.Clone(page.GetJobs()), func(job *heddlev1.Job) bool {
+		_, hasHistory := slices.BinarySearch(page.GetNodesWithAttempts(), job.GetNode())
+		return hasHistory && len(job.GetAttempts()) == 0
+	})
 }
 
 func (v *Views) readNodePage(ctx context.Context, id uid.Workflow, batch dag.ID, states tables.StateSet, after, size int32, now time.Time) (*heddlev1.NodesResponse, error) {

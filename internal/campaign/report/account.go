@@ -213,7 +213,7 @@ func (r *Run) Each(ctx context.Context, doubts bool, do func(Line) error) error 
 			s.lists[b.GetNode()] = l
 		}
 	}
-	req := &heddlev1.NodesRequest{WorkflowId: r.ID, PageSize: 500, WithAttempts: true}
+	req := &heddlev1.NodesRequest{WorkflowId: r.ID, PageSize: 500, WithAttempts: true, WithoutArgs: true}
 	for more := true; more; more = req.GetPageToken() != "" {
 		page, err := call(ctx, r, r.Workflows.Nodes, req)
 		if err != nil {

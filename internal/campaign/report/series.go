@@ -50,7 +50,7 @@ func (r *Run) SeriesLines(ctx context.Context) (lines []SeriesLine, err error) {
 	var batches []*heddlev1.Batch
 	members := map[int32][]*heddlev1.Job{} // by their batch
 	s := scan{Run: r, doubts: true}
-	req := &heddlev1.NodesRequest{WorkflowId: r.ID, PageSize: 500, WithAttempts: true}
+	req := &heddlev1.NodesRequest{WorkflowId: r.ID, PageSize: 500, WithAttempts: true, WithoutArgs: true}
 	for more := true; more; more = req.GetPageToken() != "" {
 		page, err := call(ctx, r, r.Workflows.Nodes, req)
 		if err != nil {

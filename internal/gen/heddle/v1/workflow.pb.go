@@ -2732,7 +2732,9 @@ type NodesRequest struct {
 	PageSize  int32   `protobuf:"varint,4,opt,name=page_size,json=pageSize,proto3" json:"page_size,omitempty"`
 	PageToken string  `protobuf:"bytes,5,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Also return the earlier attempts of the jobs.
-	WithAttempts  bool `protobuf:"varint,6,opt,name=with_attempts,json=withAttempts,proto3" json:"with_attempts,omitempty"`
+	WithAttempts bool `protobuf:"varint,6,opt,name=with_attempts,json=withAttempts,proto3" json:"with_attempts,omitempty"`
+	// Omit Job.args_start, which makes a page faster.
+	WithoutArgs   bool `protobuf:"varint,7,opt,name=without_args,json=withoutArgs,proto3" json:"without_args,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2805,6 +2807,13 @@ func (x *NodesRequest) GetPageToken() string {
 func (x *NodesRequest) GetWithAttempts() bool {
 	if x != nil {
 		return x.WithAttempts
+	}
+	return false
+}
+
+func (x *NodesRequest) GetWithoutArgs() bool {
+	if x != nil {
+		return x.WithoutArgs
 	}
 	return false
 }
@@ -6518,7 +6527,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\fListResponse\x121\n" +
 	"\tworkflows\x18\x01 \x03(\v2\x13.heddle.v1.WorkflowR\tworkflows\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12D\n" +
-	"\x10searched_back_to\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x0esearchedBackTo\"\xd0\x01\n" +
+	"\x10searched_back_to\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x0esearchedBackTo\"\xf3\x01\n" +
 	"\fNodesRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x14\n" +
@@ -6527,7 +6536,8 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\tpage_size\x18\x04 \x01(\x05R\bpageSize\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x05 \x01(\tR\tpageToken\x12#\n" +
-	"\rwith_attempts\x18\x06 \x01(\bR\fwithAttempts\"\xde\x01\n" +
+	"\rwith_attempts\x18\x06 \x01(\bR\fwithAttempts\x12!\n" +
+	"\fwithout_args\x18\a \x01(\bR\vwithoutArgs\"\xde\x01\n" +
 	"\rNodesResponse\x12\"\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x0e.heddle.v1.JobR\x04jobs\x12*\n" +
 	"\abatches\x18\x02 \x03(\v2\x10.heddle.v1.BatchR\abatches\x12%\n" +

@@ -2098,6 +2098,8 @@ export interface NodesRequest {
   pageToken?: string;
   /** Also return the earlier attempts of the jobs. */
   withAttempts?: boolean;
+  /** Omit Job.args_start, which makes a page faster. */
+  withoutArgs?: boolean;
 }
 
 export interface NodesResponse {
