@@ -94,7 +94,7 @@ func (v *Views) TimelineOf(ctx context.Context, id uid.Workflow, req *heddlev1.T
 	if err := v.addWaitsToTimeline(ctx, shown, w, timeline); err != nil {
 		return nil, fmt.Errorf("timeline of workflow %s: %w", id, err)
 	}
-	if err := v.addBatchesToTimeline(ctx, id, timeline, w); err != nil {
+	if err := v.addBatchesToTimeline(ctx, id, timeline); err != nil {
 		return nil, fmt.Errorf("timeline of workflow %s: %w", id, err)
 	}
 	if req.GetWithRunTimes() {
@@ -293,35 +293,14 @@ func (v *Views) addRunTimesToTimeline(ctx context.Context, id uid.Workflow, time
 	return err
 }
 
-// addBatchesToTimeline sets the start and the end in the row of each card that has a single batch.
-func (v *Views) addBatchesToTimeline(ctx context.Context, id uid.Workflow, timeline *timelineBuilder, w *heddlev1.Workflow) error {
-	known := make(map[int32]*heddlev1.Batch, len(w.Batches))
-	for _, b := range w.Batches {
-		known[b.Node] = b
-	}
-	var missing []int32
-	for i := range timeline.cardSet.cards {
-		c := &timeline.cardSet.cards[i]
-		if c.IsBatch && c.Node != 0 && known[int32(c.Node)] == nil {
-			missing = append(missing, int32(c.Node))
+// addBatchesToTimeline sets the first start and the last end in the row of each card with batches.
+func (v *Views) addBatchesToTimeline(ctx context.Context, id uid.Workflow, timeline *timelineBuilder) error {
+	cs := timeline.cardSet
+	groups, err := v.readDB.GroupBatchCounts(ctx, db.GroupBatchCountsParams{WorkflowID: id, Los: cs.rangeStarts, Cards: cs.rangeCards})
+	for _, g := range groups {
+		if cs.hasCard(g.Card) && cs.cards[g.Card].IsBatch {
+			widenRow(timeline.rows[g.Card], g.FirstStart, g.LastEnd)
 		}
 	}
-	if len(missing) > 0 {
-		rows, err := v.readDB.BatchesByNode(ctx, db.BatchesByNodeParams{WorkflowID: id, Nodes: missing})
-		if err != nil {
-			return err
-		}
-		for i := range rows {
-			known[rows[i].Node] = batchFromRow(&rows[i])
-		}
-	}
-	for i := range timeline.cardSet.cards {
-		if c := &timeline.cardSet.cards[i]; c.IsBatch && c.Node != 0 {
-			if b := known[int32(c.Node)]; b != nil {
-				timeline.rows[i].FirstStart = b.StartedAt
-				timeline.rows[i].LastEnd = b.FinishedAt
-			}
-		}
-	}
-	return nil
+	return err
 }

@@ -32,7 +32,7 @@ func (p *page) took() string {
 // paintedShare is a script for the part of a timeline row's width that has a bar.
 func paintedShare(label string) string {
 	return fmt.Sprintf(`(() => {
-		const row = [...document.querySelectorAll(".wf-names li")].find((li) => li.querySelector("a").title === %q);
+		const row = [...document.querySelectorAll(".wf-names li")].find((li) => li.querySelector("a").title.startsWith(%q));
 		const canvas = document.querySelector(".wf-track canvas");
 		if (!row || !canvas?.style.height) return 0;
 		const y = (row.getBoundingClientRect().top + row.offsetHeight / 2 - canvas.getBoundingClientRect().top) * devicePixelRatio;
@@ -85,6 +85,7 @@ func TestCriticalPathContinuesThroughSkippedJobs(t *testing.T) {
 	p.looked("times-critical-path-phone")
 	p.visit(path + "?view=timeline")
 	p.until(`document.querySelector(".wf-names a[title=send]")?.innerText === "send"`)
+	p.until(paintedShare("customer") + ` > 0.9`)
 	p.looked("times-timeline-phone")
 }
 
