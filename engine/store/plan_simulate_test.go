@@ -99,8 +99,8 @@ func TestAPreviewHasTheJobsThatThenStart(t *testing.T) {
 			}
 		}
 	}
-	if t.Logf("%d of %d previews are exact", exact, repairs); exact < 50 || exact < repairs*9/10 {
-		t.Error("too few previews are exact")
+	if exact < 50 || exact < repairs*9/10 {
+		t.Errorf("only %d of %d previews are exact", exact, repairs)
 	}
 }
 
