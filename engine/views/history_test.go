@@ -79,7 +79,9 @@ func checkAttemptsOnPage(t *testing.T, s *opened, id uid.Workflow, job *heddlev1
 		onPage.ArgsStart = ""
 	}
 	withoutArgs, err := s.Nodes(t.Context(), id, dag.NoBatch, &heddlev1.NodesRequest{PageSize: 500, WithAttempts: true, WithoutArgs: true})
-	isSame := func(a, b *heddlev1.Job) bool { return a.GetUndone() == b.GetUndone() && a.GetArgsStart() == b.GetArgsStart() }
+	isSame := func(a, b *heddlev1.Job) bool {
+		return a.GetUndone() == b.GetUndone() && a.GetArgsStart() == b.GetArgsStart()
+	}
 	if err != nil || !slices.EqualFunc(withoutArgs.GetJobs(), page.GetJobs(), isSame) {
 		t.Errorf("without arguments, the page has %v, %v; want %v", withoutArgs.GetJobs(), err, page.GetJobs())
 	}
