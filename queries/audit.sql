@@ -56,7 +56,9 @@ SELECT @id::uuid, unnest(@nodes::int4[]), @action::text, nullif(@note::text, '')
        nullif(@request_id::uuid, '00000000-0000-0000-0000-000000000000');
 
 -- name: RequestHasTakenEffect :one
-SELECT EXISTS (SELECT FROM audit a WHERE a.request_id = @request_id::uuid);
+-- The request may have reached an earlier run of the same flow.
+SELECT EXISTS (SELECT FROM audit a WHERE a.request_id = @request_id::uuid
+                  AND (a.workflow_id = @id::uuid OR heddle_last_run(a.workflow_id) = heddle_last_run(@id::uuid)));
 
 -- name: AddAuditOnce :exec
 -- Like AddAudit, unless the node already has the same entry.

@@ -175,7 +175,7 @@ var contents = map[string]string{
 	"bearings.held_at": "", "bearings.hold_cause": "", "bearings.hold_data_at": "", "bearings.hold_timeline": "",
 	"bearings.complete_timeline": "", "bearings.database_oid": "",
 	"operations.refused_runs": "", "operations.refusal_causes": "", "messages.typed": "",
-	"schedule_fires.covered_from": "", "schedules.gaps": "", "removed_schedules.gaps": "", "append_keys.added_at": "",
+	"schedule_fires.covered_from": "", "schedules.gaps": "", "removed_schedules.gaps": "", "append_keys.added_at": "", "audit.request_id": "",
 	"retention_settings": "retention settings, which the previous release needs as flags on every engine",
 }
 

@@ -108,7 +108,7 @@ type JobStatus struct {
 	// job that is held back (throttled), it may give the reason.
 	Error string
 	// RunAt is when the job or its next attempt is due. StartedAt is zero until the job starts, and FinishedAt until it
-	// finishes.
+	// finishes. CreatedAt is when the job was submitted or added, and is zero if a release before 0.11.0 has added it.
 	CreatedAt, RunAt, StartedAt, FinishedAt time.Time
 	// Mark is the compensation status of a failed or cancelled flow, and MarkReason explains it. MarkOpen is true if
 	// the status needs attention and has not been dismissed.

@@ -160,7 +160,7 @@ func registerServices(mux *http.ServeMux, router http.Handler, config Config, de
 	mux.Handle(rpc.NewProgressServiceHandler(progress, forClients))
 	mux.Handle(rpc.NewWorkerServiceHandler(workers, forWorkersAndPeers))
 	mux.Handle(rpc.NewAccessServiceHandler(&accessService{gate: config.Gate, sso: config.SSO, dev: config.Dev, hasLevel: deps.HasLevel}, forClients))
-	mux.Handle(rpc.NewApprovalServiceHandler(&approvalService{workflows, deps.Views, config.PublicURL}, forClients))
+	mux.Handle(rpc.NewApprovalServiceHandler(&approvalService{workflows, deps.Views, config.PublicURL, config.HidePayloads}, forClients))
 	mux.Handle(rpc.NewAuditServiceHandler(&auditService{deps.Views, deps.Audit}, forClients))
 	mux.Handle(rpc.NewBatchServiceHandler(batches, forClients))
 	mux.Handle(rpc.NewFlowServiceHandler(&flowService{deps.Views, deps.Flows, deps.Commander, config.Limits}, forClients))

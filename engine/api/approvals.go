@@ -33,6 +33,8 @@ type approvalService struct {
 	*workflowService
 	approvals Approvals
 	publicURL string // Config.PublicURL, with which links begin
+	// hidesPayloads keeps the note of an approval out of the audit log, which viewers can read. The note is part of the result.
+	hidesPayloads bool
 }
 
 var _ heddlev1connect.ApprovalServiceHandler = (*approvalService)(nil)
@@ -140,7 +142,10 @@ func (s *approvalService) storeDecision(ctx context.Context, job uid.Job, decisi
 	if err != nil {
 		return model.Signalled{}, err
 	}
-	entry.Answer, entry.Remark = "yes", decision.GetNote()
+	entry.Answer = "yes"
+	if !s.hidesPayloads {
+		entry.Remark = decision.GetNote()
+	}
 	entry.Subject = strconv.Quote(question.GetTitle())
 	if approver := access.From(ctx).Name; approver != entry.Author {
 		entry.Subject += ", by " + approver

@@ -3,6 +3,8 @@ package lead
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/store"
@@ -11,17 +13,26 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// giveUpPage resolves the jobs of a page, and ends the holds that no other failure justifies. Only then does it store the
-// operation's progress, so a finished operation has left no such hold. If the leader changes in between, the hold can
-// remain. The overview then still lists its failures.
-func (l *Leader) giveUpPage(ctx context.Context, op *views.RunningOperation, page *model.OperationPage) error {
+// heldJobs has, for each running give-up, one of its jobs for each node that they keep on hold. It is lost if the leader
+// changes. The holds then remain, and the overview still lists their failures.
+type heldJobs map[uid.Workflow]map[uid.Job]model.OperationJob
+
+// giveUpPage resolves the jobs of a page. After the last page, it ends the holds that no other failure justifies, which
+// needs a scan of their runs' failures. Only then does it store the operation's progress.
+func (l *Leader) giveUpPage(ctx context.Context, op *views.RunningOperation, page *model.OperationPage, held heldJobs) error {
+	byHolder, err := l.views.JobsByHolder(ctx, page.Jobs)
+	if err != nil {
+		return err
+	}
+	maps.Copy(byHolder, held[op.ID])
+	held[op.ID] = byHolder
 	for _, part := range splitPage(page.Jobs) {
 		if err := l.runOperationPart(ctx, op, part, &store.OperationStep{}); err != nil {
 			return err
 		}
 	}
-	for hasEndedHold := true; hasEndedHold; { // a batch may fail in turn, and then hold back the work after it
-		holds, err := l.views.ResolvedHolds(ctx, page.Jobs)
+	for hasEndedHold := page.Last; hasEndedHold; { // a batch may fail in turn, and then hold back the work after it
+		holds, err := l.views.ResolvedHolds(ctx, slices.Collect(maps.Values(byHolder)))
 		if err != nil {
 			return err
 		}

@@ -160,10 +160,11 @@ func (l *Leader) runOperations(ctx context.Context) {
 	loop := l.newStaggeredLoop(ctx, "processing of bulk operations")
 	holds := operationHolds{}
 	defer holds.keepOnly(nil)
+	held := heldJobs{}
 	for {
 		var more bool
 		failed, stop := loop.try(ctx, func() (err error) {
-			more, err = l.advanceOperations(pace.WithProgress(ctx, loop.progress), holds)
+			more, err = l.advanceOperations(pace.WithProgress(ctx, loop.progress), holds, held)
 			if err != nil { // the backoff delays all operations
 				holds.keepOnly(nil)
 			}
@@ -190,14 +191,17 @@ func (l *Leader) operationsPause(ctx context.Context) time.Duration {
 }
 
 // advanceOperations does one page of each active operation. more is true if one of them has advanced.
-func (l *Leader) advanceOperations(ctx context.Context, holds operationHolds) (more bool, err error) {
+func (l *Leader) advanceOperations(ctx context.Context, holds operationHolds, held heldJobs) (more bool, err error) {
 	ops, err := l.views.RunningOperations(ctx, maxActiveOperations)
 	if err != nil {
 		return false, err
 	}
 	holds.keepOnly(ops)
+	maps.DeleteFunc(held, func(id uid.Workflow, _ map[uid.Job]model.OperationJob) bool {
+		return !slices.ContainsFunc(ops, func(op *views.RunningOperation) bool { return op.ID == id })
+	})
 	for _, op := range ops { // the failure of one must not stop the others
-		if pageErr := l.runOperationPage(ctx, op, holds); !errors.Is(pageErr, model.ErrBeingUpdated) {
+		if pageErr := l.runOperationPage(ctx, op, holds, held); !errors.Is(pageErr, model.ErrBeingUpdated) {
 			more, err = true, errors.Join(err, pageErr)
 		}
 		if op.Request.GetValueJson() != "" {
@@ -209,7 +213,7 @@ func (l *Leader) advanceOperations(ctx context.Context, holds operationHolds) (m
 
 // runOperationPage applies an operation to its next page of jobs. It ends the operation instead if somebody has
 // stopped it, or if the jobs that it has tried first have failed.
-func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperation, holds operationHolds) error {
+func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperation, holds operationHolds, held heldJobs) error {
 	if op.StopRequested {
 		return l.runOperationTx(ctx, op, nil, nil)
 	}
@@ -232,7 +236,7 @@ func (l *Leader) runOperationPage(ctx context.Context, op *views.RunningOperatio
 		return l.storeSelection(ctx, op, page)
 	}
 	if op.Request.GetAction() == heddlev1.Action_ACTION_GIVE_UP {
-		return l.giveUpPage(ctx, op, page)
+		return l.giveUpPage(ctx, op, page, held)
 	}
 	if err := l.holdBetweenPages(ctx, holds, op, page); err != nil {
 		return err

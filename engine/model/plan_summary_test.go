@@ -15,7 +15,7 @@ var onlyInDetails = strings.Fields(`
 // ofOtherCommands has the findings of commands without a summary.
 var ofOtherCommands = strings.Fields(`
 	KeptSteps KeptAdditions ReadersOfZero DismissedProducers StillStarting EndsSleep StoppingFlows WhyCancelIsStuck SkippedUndos
-	SkippedCleanup HasUncountedSkips Runs OpenMarks NotListening Queued`)
+	SkippedCleanup HasUncountedSkips Runs OpenMarks NotListening Queued SkippedHeldJobs SkipsUncountedJobs JobsOfHeldRuns`)
 
 // The admin page hides the notes behind the summary, so a new warning must not be only in the notes by accident.
 func TestEveryWarningIsInTheSummary(t *testing.T) {

@@ -150,7 +150,7 @@ func (cs Commands) runCommand(ctx context.Context, reign model.Reign, c *command
 		node = 1
 	}
 	if c.requestID != (uid.Workflow{}) && tx.plan == nil { // the lock orders this read after the commit of the original
-		switch isDuplicate, err := tx.queries().RequestHasTakenEffect(ctx, c.requestID); {
+		switch isDuplicate, err := tx.queries().RequestHasTakenEffect(ctx, db.RequestHasTakenEffectParams{RequestID: c.requestID, ID: c.id}); {
 		case err != nil:
 			return fail(err)
 		case isDuplicate:

@@ -17,7 +17,8 @@ func (cmd *lockedCommand) whyCancelIsTooLate() (why string, resolves bool) {
 	g := cmd.graph
 	node := g.rows[cmd.node].before
 	isEndedJob := node.State == dag.Ended && !node.IsBatch && !node.Flow
-	if hasChanges := len(g.decision.Changes) > 0 || len(cmd.writer.effects.Resumed) > 0; hasChanges && !isEndedJob {
+	onlyLosesHold := node.State == dag.Ended && node.Outcome != dag.Failed && node.Hold && len(g.decision.Changes) == 1
+	if hasChanges := len(g.decision.Changes) > 0 || len(cmd.writer.effects.Resumed) > 0; hasChanges && !isEndedJob && !onlyLosesHold {
 		return "", false
 	}
 	switch {

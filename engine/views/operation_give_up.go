@@ -77,6 +77,20 @@ func (d *dryRun) countHeldJobs(ctx context.Context, rows []jobRow) error {
 
 // holdersAround returns the nodes that are on hold because of some jobs, by run.
 func (v *Views) holdersAround(ctx context.Context, jobs []model.OperationJob) (map[uid.Workflow]map[uid.Job]bool, error) {
+	byHolder, err := v.JobsByHolder(ctx, jobs)
+	byRun := map[uid.Workflow]map[uid.Job]bool{}
+	for holder := range byHolder {
+		if byRun[holder.Workflow] == nil {
+			byRun[holder.Workflow] = map[uid.Job]bool{}
+		}
+		byRun[holder.Workflow][holder] = true
+	}
+	return byRun, err
+}
+
+// JobsByHolder returns the nodes that are on hold because of some jobs, each with one of those jobs.
+func (v *Views) JobsByHolder(ctx context.Context, jobs []model.OperationJob) (map[uid.Job]model.OperationJob, error) {
+	byHolder := map[uid.Job]model.OperationJob{}
 	var keys []paging.Key
 	for _, job := range jobs {
 		if !job.Lone {
@@ -84,7 +98,7 @@ func (v *Views) holdersAround(ctx context.Context, jobs []model.OperationJob) (m
 		}
 	}
 	if len(keys) == 0 {
-		return nil, nil
+		return byHolder, nil
 	}
 	rows, err := readJobRows(ctx, v.readDB, keys)
 	if err != nil {
@@ -100,14 +114,10 @@ func (v *Views) holdersAround(ctx context.Context, jobs []model.OperationJob) (m
 		return nil, err
 	}
 	fs.flagHolds()
-	byRun := map[uid.Workflow]map[uid.Job]bool{}
 	for _, f := range fs.all {
 		for _, holder := range f.holders {
-			if byRun[holder.Workflow] == nil {
-				byRun[holder.Workflow] = map[uid.Job]bool{}
-			}
-			byRun[holder.Workflow][holder] = true
+			byHolder[holder] = model.OperationJob{ID: f.job}
 		}
 	}
-	return byRun, nil
+	return byHolder, nil
 }

@@ -191,6 +191,6 @@ func TestAPreviewCountsHeldWork(t *testing.T) {
 	p.click("Back")
 	p.act("Resolve")
 	p.sees("3 jobs that waited for a repair would be skipped")
-	p.agree("Resolve 1 job?")
+	p.agree("Resolve first?")
 	p.sees("3 skipped")
 }

@@ -294,11 +294,18 @@ func (q *Queries) ListAuditOfRun(ctx context.Context, arg ListAuditOfRunParams) 
 }
 
 const requestHasTakenEffect = `-- name: RequestHasTakenEffect :one
-SELECT EXISTS (SELECT FROM audit a WHERE a.request_id = $1::uuid)
+SELECT EXISTS (SELECT FROM audit a WHERE a.request_id = $1::uuid
+                  AND (a.workflow_id = $2::uuid OR heddle_last_run(a.workflow_id) = heddle_last_run($2::uuid)))
 `
 
-func (q *Queries) RequestHasTakenEffect(ctx context.Context, requestID uid.Workflow) (bool, error) {
-	row := q.db.QueryRow(ctx, requestHasTakenEffect, requestID)
+type RequestHasTakenEffectParams struct {
+	RequestID uid.Workflow
+	ID        uid.Workflow
+}
+
+// The request may have reached an earlier run of the same flow.
+func (q *Queries) RequestHasTakenEffect(ctx context.Context, arg RequestHasTakenEffectParams) (bool, error) {
+	row := q.db.QueryRow(ctx, requestHasTakenEffect, arg.RequestID, arg.ID)
 	var exists bool
 	err := row.Scan(&exists)
 	return exists, err

@@ -6,10 +6,10 @@ import { argsFault, compact, indented } from "./args.ts";
 import { confirm, type Options } from "./components/dialog.tsx";
 import { toast } from "./components/toast.tsx";
 import { capital, plural } from "./format.ts";
-import type { CancelResponse, Job, JobFilter } from "./gen/api.ts";
+import type { CancelResponse, Job } from "./gen/api.ts";
 import { isFlow } from "./jobrow.tsx";
 import { moveAction } from "./move.ts";
-import { extentOf, forceOption, narrowingOf, RERUN_TEXT, rerunOptions, startBulk } from "./operations.ts";
+import { extentOf, forceOption, narrowingOf, RERUN_TEXT, rerunOptions } from "./operations.ts";
 import { actionWithQuestion, confirmRecipients, nodeAddress, perform, repairOutcome, type Action, type Warning } from "./perform.ts";
 import { planOf } from "./plan.ts";
 import { downstream, flowRetries, groupRetries, jobRetries, requireOutOfDate, runAnyway } from "./retries.ts";
@@ -114,8 +114,8 @@ export function batchActions(t: GroupTarget): Action[] {
   return withAdvice(list, t);
 }
 
-/** Actions on a workflow. */
-export function workflowActions(t: Omit<GroupTarget, "node">): Action[] {
+/** Actions on a workflow. holder is the first of its nodes that is on hold after a failure. */
+export function workflowActions(t: Omit<GroupTarget, "node">, holder?: Pick<Target, "node" | "label">): Action[] {
   if (!isOperator.value) return [];
   const root = { ...t, node: 0 };
   const list: Action[] = [];
@@ -126,7 +126,7 @@ export function workflowActions(t: Omit<GroupTarget, "node">): Action[] {
   } else if (!ended(t.state)) {
     list.push(t.paused ? resume(root) : pause(root));
     if (t.open) list.push(seal(root));
-    if (t.held) list.push(resolveHeldRun(root));
+    if (holder) list.push(giveUp({ ...holder, workflowId: t.workflowId, state: "failed", held: true }));
     list.push(moveAction(root, "workflow"), cancel(root, "workflow"));
   } else {
     list.push(rerun(root));
@@ -374,12 +374,6 @@ function isJSON(text: string): boolean {
   } catch {
     return false;
   }
-}
-
-/** The hold is on nodes inside the run, so it ends when their failures are resolved. */
-function resolveHeldRun({ workflowId }: Target): Action {
-  const filter: JobFilter = { workflowId, states: ["STATE_FAILED"] };
-  return { label: "Resolve", effect: "The failures stay, and the jobs that wait for their repair are skipped", run: () => void startBulk("ACTION_GIVE_UP", { filter }) };
 }
 
 function giveUp(t: Target): Action {

@@ -61,7 +61,7 @@ export function JobTime({ job }: { job: Job }): JSX.Element {
     case "scheduled":
     case "retryable": return <>due <Ago at={job.runAt} /></>;
     case "available": return <>due <Ago at={job.runAt ?? job.createdAt} /></>;
-    case "blocked": return <>created <Ago at={job.createdAt} /></>;
+    case "blocked": return <>{job.createdAt ? "created " : ""}<Ago at={job.createdAt} /></>;
     default: return <>{job.dismissed ? "counted as succeeded" : job.leftOut && !["succeeded", "skipped"].includes(stateName(job.state)) ? "left out, ended" : "ended"} <Ago at={job.finishedAt} /></>;
   }
 }

@@ -79,7 +79,7 @@ const words: Record<Bulk, Words> = {
   ACTION_DISMISS: { verb: "Count as succeeded", does: "Count", after: " as succeeded", text: "They count as succeeded from now on, so the jobs that depend on them run. To give up their items instead, choose \"Skip these items\".", ofFlows: "They count as succeeded from now on, and the work that depends on them continues. They do not run again, and compensated work is not restored.", on: ["failed", "cancelled"] },
   SKIP: { verb: "Skip these items", does: "Skip", notFlows: true, text: "They count as skipped, so the jobs that need their success never start, and their workflows continue without them. \"Count as succeeded\" would run those jobs.", on: ["failed", "cancelled"] },
   ACTION_GIVE_UP: {
-    verb: "Resolve", on: ["failed"],
+    verb: "Resolve", danger: true, on: ["failed"],
     text: "They stay failed, but are removed from the overview. Bulk retries skip them. If they are the last unresolved failures that hold a run, the dependent jobs are skipped permanently, and the failure branches start. Incomplete compensation is still listed as a problem.",
   },
   ACTION_MOVE: { verb: "Move", text: "", on: ["blocked", "scheduled", "available", "retryable"] },

@@ -89,7 +89,7 @@ export function CauseList({ of, model, part, few }: { of: Causes; model: Model; 
 }
 
 /** The name of a job that has a card of its own. */
-function nameOnCard(model: Model, node: number | undefined): string | undefined {
+export function nameOnCard(model: Model, node: number | undefined): string | undefined {
   return node ? model.scene?.graph.cards.find((c) => c.node === node)?.label : undefined;
 }
 

@@ -24,7 +24,7 @@ import { href, withQuery } from "../router.ts";
 import { tally } from "../state.ts";
 import { countEnded } from "./status.ts";
 import { Repaired, WorkflowState } from "../workflowrow.tsx";
-import { areResolved, batchLabel, CAUSES_IN_HEADER, CauseList, jobsQuery, toleranceText, useCauses, WaitingList, type Causes } from "./causes.tsx";
+import { areResolved, batchLabel, CAUSES_IN_HEADER, CauseList, jobsQuery, nameOnCard, toleranceText, useCauses, WaitingList, type Causes } from "./causes.tsx";
 import { harmlessFailures, type Model } from "./model.ts";
 import { RateMeter } from "./rate.ts";
 
@@ -41,7 +41,9 @@ export function Header({ id, model }: { id: string; model: Model }): JSX.Element
   const forecast = useForecast(id, 0, model.running && ((w?.nodes ?? 0) > 1 || Boolean(w?.name))); // a lone job has no batch
   const causes = useCauses(id, model, {}, t.failed > 0);
   const waiters = useWaiters(id, Boolean(w?.finishedAt));
-  const actions = w ? workflowActions({ workflowId: id, label: keyOfRun(w) || name, state: model.state, paused: w.paused ?? false, failed: t.failed, cancelled: t.cancelled, open, held: w.onHold ?? false, isStopping: w.stopping ?? false, isForced: w.forced ?? false, isResolved: areResolved(causes) }) : [];
+  const heldNode = forecast?.waiting?.find((waiting) => waiting.state === "STATE_FAILED")?.node;
+  const holder = heldNode ? { node: heldNode, label: nameOnCard(model, heldNode) || "the failure that holds the run" } : undefined;
+  const actions = w ? workflowActions({ workflowId: id, label: keyOfRun(w) || name, state: model.state, paused: w.paused ?? false, failed: t.failed, cancelled: t.cancelled, open, isStopping: w.stopping ?? false, isForced: w.forced ?? false, isResolved: areResolved(causes) }, holder) : [];
   return (
     <header class="wf-head">
       <div class="wf-title wf-inline">
