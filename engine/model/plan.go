@@ -39,6 +39,8 @@ type Plan struct {
 	RecipientWarnings []string
 	// Preview is nil unless the command is a retry or rerun that could be planned.
 	Preview *Preview
+	// Dependents is set for a bulk retry.
+	Dependents Dependents
 
 	// RepeatedJobs, RepeatedSteps and RepeatedCalls count work that has succeeded and would be done again.
 	// The steps are those of handlers; a step of a flow is a call.

@@ -22,6 +22,8 @@ type Extent struct {
 	UpTo bool
 	// OmitsDependents is true if Jobs has only the selected jobs, although work that depends on them may run too.
 	OmitsDependents bool
+	// OmitsWaitingWork is true if those dependents include held or stopped jobs.
+	OmitsWaitingWork bool
 	// Runs are the runs that contain the jobs. They are named only if the user has not chosen them.
 	Runs Names
 }
@@ -47,6 +49,9 @@ func (e Extent) String() string {
 	}
 	if e.OmitsDependents {
 		text += ", plus any dependent work"
+		if e.OmitsWaitingWork {
+			text += ", including the jobs that are on hold or stopped"
+		}
 	}
 	return text
 }

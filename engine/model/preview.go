@@ -31,6 +31,16 @@ func (p *Preview) HasWaitingWork() bool {
 	return slices.ContainsFunc(p.Selections, func(s JobSelection) bool { return s.Waiting })
 }
 
+// Dependents describes the jobs that a bulk retry would start beyond those that it selects.
+type Dependents struct {
+	// Jobs is their number in the CountedRuns. It is negative if some of the selected jobs would not run.
+	Jobs, CountedRuns int64
+	// Nodes is the size of all runs so far.
+	Nodes int64
+	// HasWaitingWork is true if they may include held or stopped jobs.
+	HasWaitingWork bool
+}
+
 // PlannedJob is a job that would run.
 type PlannedJob struct {
 	Node         int32

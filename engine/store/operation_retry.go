@@ -81,7 +81,11 @@ func (s *Store) retrySelected(ctx context.Context, tx *pipelinedTx, graphs *grap
 	if err := graphs.endTrial(ctx, tx, tried, set.leasesOf); err != nil {
 		return model.Effects{}, err
 	}
-	return set.write()
+	effects, err := set.write()
+	if err == nil && tx.plan != nil {
+		err = set.countDependents(s.thresholds.Reads.SimulatedNodes)
+	}
+	return effects, err
 }
 
 func (s *Store) newBulkRetry(ctx context.Context, tx *pipelinedTx, graphs *graphSet, op *model.Operation, step *OperationStep, turns []model.Turn) *retrySet {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/dag/dagtest"
+	"github.com/heddle-io/heddle/engine/model"
 )
 
 // A decision has only the immediate effects of a command. Held and stopped work starts later, so a dry run finds it by
@@ -94,4 +95,32 @@ func (cmd *lockedCommand) loadWholeGraph(ctx context.Context) (nodes []dag.Node,
 		edges = append(edges, out...)
 	}
 	return nodes, edges, nil
+}
+
+// countDependents adds to the plan of a bulk retry what its runs start beyond the selected jobs. All its runs together
+// may have maxNodes nodes.
+func (set *retrySet) countDependents(maxNodes int32) error {
+	found := &set.tx.plan.Dependents
+	for _, r := range set.runs {
+		g := r.graph
+		if g.rootImplied || len(g.decision.Changes) == 0 {
+			continue
+		}
+		plan := model.Plan{Preview: g.preview()}
+		found.HasWaitingWork = found.HasWaitingWork || plan.Preview.HasWaitingWork()
+		found.Nodes += int64(g.nextNode)
+		if found.Nodes > int64(maxNodes) {
+			continue
+		}
+		sim, err := r.simulate()
+		if sim == nil {
+			return err
+		}
+		refinePreview(plan.Preview, sim)
+		if extent := plan.Extent(nil); !extent.AtLeast && !extent.UpTo {
+			found.CountedRuns++
+			found.Jobs += extent.Jobs - int64(len(r.acceptedNodes()))
+		}
+	}
+	return nil
 }

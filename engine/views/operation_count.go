@@ -82,6 +82,12 @@ func (v *Views) CountOperation(ctx context.Context, req *heddlev1.OperationServi
 	action := req.GetAction()
 	// In a workflow, the jobs that were skipped because of the retried ones run too.
 	extent := model.Extent{Jobs: counts.jobs, AreFlows: action == heddlev1.Action_ACTION_RETRY_FROM, AtLeast: counts.more, OmitsDependents: counts.workflows > 0}
+	dependents := check.plan.Dependents
+	extent.OmitsWaitingWork = dependents.HasWaitingWork
+	if dependents.CountedRuns == counts.workflows && !counts.more {
+		extent.Jobs += dependents.Jobs
+		extent.OmitsDependents = false
+	}
 	if req.GetRecommended() && counts.workflows > 0 && frozen.GetFilter().GetWorkflowId() == "" {
 		var note string
 		note, extent.Runs, err = check.noteOfRuns(ctx, counts.jobsOfGraphs)

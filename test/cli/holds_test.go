@@ -102,6 +102,11 @@ func TestAPlanCountsHeldAndStoppedJobsAtEverySize(t *testing.T) {
 		await.Until(t, "the run is on hold", func() bool { return s.workflow(run.ID()).GetOnHold() })
 		s.want(s.line("retry --dry-run "+run.ID()+"/first"), exitDone, prefix+"5 jobs")
 		s.want(s.line("retry --dry-run "+run.ID()+"/first/part1"), exitDone, "will run: 1 job")
+		bySearch := "will run: 5 jobs"
+		if strings.Contains(prefix, "up to") {
+			bySearch = "will run: 2 jobs, plus any dependent work, including the jobs that are on hold or stopped"
+		}
+		s.want(s.line("retry --dry-run workflow:"+run.ID()), exitDone, bySearch)
 	}
 }
 
