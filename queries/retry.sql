@@ -22,6 +22,19 @@ SELECT r.id::uuid AS id, d.settled::int4[] AS settled, d.cancelled::int4[] AS ca
            array_agg(a.node) FILTER (WHERE a.action IN ('cancel', 'force cancel') AND a.node > 0) AS cancelled
       FROM audit a WHERE a.workflow_id = r.id AND a.action IN ('give up', 'dismiss mark', 'cancel', 'force cancel') AND a.node IS NOT NULL) d;
 
+-- name: RiskyFailures :many
+-- The rejected approvals in some ranges, and the failed and cancelled jobs whose last errors match a pattern. Flows only repeat such errors.
+SELECT r.id::uuid AS id, array_agg(f.node)::int4[] AS nodes, array_agg(f.route < 0)::bool[] AS are_rejections
+  FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi) r
+ CROSS JOIN LATERAL (
+    SELECT i.node, i.route, i.outcome, i.flags, i.error, i.error_codes FROM finished_jobs i
+     WHERE i.workflow_id = r.id AND i.node BETWEEN r.lo AND r.hi AND i.workflow_id BETWEEN @first::uuid AND @last::uuid AND i.error IS NOT NULL
+    OFFSET 0) f
+ WHERE f.route = @approval_route::int4 AND f.outcome = OutcomeFailed() AND f.error <> @undecided::text
+    OR f.route > 0 AND f.outcome & (OutcomeFailed() | OutcomeCancelled()) <> 0 AND coalesce(f.flags, 0) & FlagFlow() = 0
+       AND concat(f.error_codes, ' ', f.error) LIKE ANY(@patterns::text[])
+ GROUP BY r.id;
+
 -- name: EmailsInDoubt :many
 -- The failed and cancelled jobs in some ranges whose email may have been delivered. This is the one definition of that for jobs.
 -- It holds if one of the job's errors has the phrase. For the built-in kind, and for jobs that use an smtp/ resource (see

@@ -129,6 +129,8 @@ func (p *Plan) addRisksOfRepeats(risks *phrases) {
 
 func (f *RetryFindings) addRisks(risks *phrases) {
 	risks.addCount(f.InDoubt, "email", "resends %s that "+errcode.MayHaveBeenDelivered)
+	risks.addCount(f.MayHaveRun, "job", "repeats %s that may already have taken effect")
+	risks.addCount(f.Rejections, "rejected approval", "asks again for %s")
 	risks.addNames(f.Reactions, "does not revert %s, which started after the failure")
 	risks.addNames(merged(f.HalfDoneSkipped, f.HalfDoneWaiting), "can leave the compensation %s half done")
 	risks.addNames(merged(f.Continuing, f.PartlyContinuing), "the failure handling in %s continues despite the retry")

@@ -26,6 +26,9 @@ type RetryFindings struct {
 	// InDoubt counts the retried emails that may have been delivered. InDoubtJobs has the IDs of the first few.
 	InDoubt     int64
 	InDoubtJobs Names
+	// MayHaveRun counts the other retried jobs whose errors say that they may have taken effect, and Rejections the rejected
+	// approvals that ask again. Only a plan has these two.
+	MayHaveRun, Rejections int64
 	// IsPaused is true if some retried jobs are in a paused run.
 	IsPaused bool
 	// HasStoredRows is true if some retried jobs are rows of a list from a workflow file.
@@ -160,6 +163,12 @@ func (f *RetryFindings) omittedStartedText() string {
 func (f *RetryFindings) selectionNotes() (notes []string) {
 	if f.InDoubt > 0 {
 		notes = append(notes, fmt.Sprintf("%s of these emails %s already, and would then arrive twice: %s.", withCommas(f.InDoubt), errcode.MayHaveBeenDelivered, f.InDoubtJobs))
+	}
+	if f.MayHaveRun > 0 {
+		notes = append(notes, fmt.Sprintf("This repeats %s that may already have taken effect, because a response or a worker was lost. Check the other system first.", countOf(f.MayHaveRun, "job")))
+	}
+	if f.Rejections > 0 {
+		notes = append(notes, fmt.Sprintf("This asks again for %s that somebody has rejected. To accept a rejection instead, resolve it (give-up).", countOf(f.Rejections, "approval")))
 	}
 	if f.Omitted.Total() > 0 {
 		note := fmt.Sprintf("The retry omits %s.", &f.Omitted)

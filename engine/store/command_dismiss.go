@@ -10,12 +10,14 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/access"
+	"github.com/heddle-io/heddle/engine/internal/doubts"
 	"github.com/heddle-io/heddle/engine/internal/flows"
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
 	"github.com/heddle-io/heddle/internal/flow"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/rules/approval"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -85,6 +87,13 @@ func (d *dismissal) dismissJob() error {
 			return fmt.Errorf("%w: %w", model.ErrRefused, flow.ErrWaived)
 		}
 	}
+	rejected, err := d.graphs.rejectedAmong(d.ctx, d.tx, []uid.Job{id})
+	if err != nil {
+		return err
+	}
+	if len(rejected) > 0 {
+		return fmt.Errorf("%w: %w", model.ErrRefused, approval.ErrRejectionIsFinal)
+	}
 	d.queueChange = func(tx *pipelinedTx) {
 		var results Results
 		results.Add(id, d.result)
@@ -119,6 +128,20 @@ func (d *dismissal) wakeReaderOf(job dag.Node) error {
 		return nil
 	}
 	return d.wakeToRereadAnswer(call.Batch, calls, place)
+}
+
+// rejectedAmong returns those of the loaded jobs that are rejected approvals. It reads nothing unless one is a failed wait.
+func (graphs *graphSet) rejectedAmong(ctx context.Context, tx *pipelinedTx, jobs []uid.Job) ([]uid.Job, error) {
+	var search doubts.Search
+	for _, job := range jobs {
+		if g := graphs.byID[job.Workflow]; g != nil {
+			if n := g.rows[dag.ID(job.Node)].before; n.Wait && n.Outcome == dag.Failed {
+				search.AddRange(g.id, n.ID, n.ID)
+			}
+		}
+	}
+	rejected, _, err := search.FindRisks(ctx, tx.queries())
+	return rejected, err
 }
 
 // waivedFlows returns those of the jobs that are flows whose undo functions somebody has waived.

@@ -110,7 +110,8 @@ func (r *runRetry) results(q *db.Queries, allJobs int) (results []*heddlev1.Retr
 	return results
 }
 
-// addEmailsInDoubt counts the emails that the decisions send again, although they may have been delivered.
+// addEmailsInDoubt counts the emails that the decisions send again, although they may have been delivered. A dry run also
+// counts the other work that is risky to repeat.
 func addEmailsInDoubt(ctx context.Context, tx *pipelinedTx, writer *decisionWriter, findings *model.RetryFindings, graphs []*graph) error {
 	var search doubts.Search
 	forgotten := &writer.flows.forgottenCalls
@@ -136,6 +137,16 @@ func addEmailsInDoubt(ctx context.Context, tx *pipelinedTx, writer *decisionWrit
 	}
 	jobs, err := search.Find(ctx, tx.queries())
 	findings.AddInDoubt(jobs...)
+	if err != nil || tx.plan == nil {
+		return err
+	}
+	rejected, mayHaveRun, err := search.FindRisks(ctx, tx.queries())
+	findings.Rejections += int64(len(rejected))
+	isEmail := make(map[uid.Job]bool, len(jobs))
+	for _, job := range jobs {
+		isEmail[job] = true
+	}
+	findings.MayHaveRun += int64(len(slices.DeleteFunc(mayHaveRun, func(job uid.Job) bool { return isEmail[job] })))
 	return err
 }
 

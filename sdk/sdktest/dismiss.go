@@ -14,6 +14,7 @@ import (
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/errtext"
+	"github.com/heddle-io/heddle/internal/rules/approval"
 	"github.com/heddle-io/heddle/internal/rules/conflict"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/internal/attempt"
@@ -76,6 +77,8 @@ func (r *Run) dismissAt(path string, result []byte, accepted despite) error {
 		return r.waive(id, result)
 	case n.Outcome == dag.Succeeded && !n.IsBatch:
 		return r.replaceResult(id, result)
+	case n.Wait && n.Outcome == dag.Failed && r.jobs[id].wait.GetQuestion() != nil && r.jobs[id].err != errtext.Undecided:
+		return fmt.Errorf("%w: %w", dag.ErrRefused, approval.ErrRejectionIsFinal)
 	}
 	if err := r.applyDismissals([]dag.Event{{Kind: dag.Dismiss, Node: id}}, accepted); err != nil {
 		return err

@@ -2,6 +2,7 @@ package sdktest_test
 
 import (
 	"context"
+	"errors"
 	"testing"
 	"time"
 
@@ -118,10 +119,14 @@ func TestApproval(t *testing.T) {
 
 	e, run = campaign()
 	run.Reject("ok", "too many")
+	if err := run.TryDismiss("ok", nil, heddle.DismissOptions{}); !errors.Is(err, heddle.ErrRefused) {
+		t.Errorf("the dismissal of a rejection: %v", err)
+	}
 	e.Drain()
 	run.Want(map[string]heddle.Outcome{"ok": heddle.Failed, "send": heddle.Skipped, "": heddle.Failed})
 
 	e, run = campaign()
 	e.Advance(24 * time.Hour)
 	run.Want(map[string]heddle.Outcome{"ok": heddle.Failed, "send": heddle.Skipped, "": heddle.Failed})
+	run.Dismiss("ok", nil) // nobody has rejected it
 }

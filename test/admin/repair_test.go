@@ -150,6 +150,25 @@ func TestEmailsInDoubtAreResentOnlyOnRequest(t *testing.T) {
 	s.repeated("broken", "doubtful", "broken 2")
 }
 
+func TestABulkRetryInAPausedRunSaysThatNothingStarts(t *testing.T) {
+	t.Parallel()
+	s := newRepairSite(t)
+	wf := heddle.NewWorkflow("spring")
+	wf.Add(taskNamed("broken"))
+	wf.Sleep(72 * time.Hour)
+	run := s.submit(wf)
+	if _, err := run.Wait(t.Context(), "broken"); err != nil {
+		t.Fatal(err)
+	}
+	s.call("WorkflowService/Pause", `{"workflowId": %q}`, run.ID())
+	p := open(t, s.url, "/jobs?state=failed", wide)
+	p.sees("broken")
+	p.press(`main thead input[type=checkbox]`)
+	p.act("Retry")
+	p.agree("in a paused run")
+	p.sees("This starts nothing in a paused run until you resume it. 1 changed.")
+}
+
 func TestAHealthyRunCanOnlyBeRetriedExplicitly(t *testing.T) {
 	t.Parallel()
 	s := newRepairSite(t)

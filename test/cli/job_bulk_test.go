@@ -200,6 +200,22 @@ func TestChanges(t *testing.T) {
 		want("approve "+id+"/ok", exitDone, "has succeeded")
 	})
 
+	t.Run("a rejection is not overridden", func(t *testing.T) {
+		ask := &heddlev1.NodeSpec{Name: "ok", Node: &heddlev1.NodeSpec_Wait{Wait: &heddlev1.WaitSpec{Question: &heddlev1.Question{Title: "Refund?"}}}}
+		id := c.Put(Graph(ask, Job("mail", "good", After("ok"))))[0]
+		want("reject "+id+"/ok no", exitDone)
+		want("dismiss "+id+"/ok -y", exitRefused, "somebody has rejected this approval")
+		want("dismiss workflow:"+id+" --dry-run", exitDone, "somebody has rejected this approval")
+		want("dismiss "+id+" -y", exitRefused, "dismissed 0 jobs")
+		c.Want(id, "", heddlev1.State_STATE_FAILED)
+		for _, target := range []string{id, id + "/ok", "workflow:" + id} {
+			want("retry "+target+" --dry-run", exitDone, "risk:     asks again for 1 rejected approval")
+		}
+		want("retry "+id, exitDone)
+		want("approve "+id+"/ok", exitDone)
+		c.Want(id, "", heddlev1.State_STATE_SUCCEEDED)
+	})
+
 	t.Run("submit", func(t *testing.T) {
 		if got := want("submit good to=ada n:=3 --wait", exitDone, "succeeded in"); got.out != `{"sent":true}`+"\n" {
 			t.Errorf("result: %q", got.out)

@@ -1,4 +1,5 @@
-// Package doubts finds the failed and cancelled emails that may have been delivered. It starts no goroutine.
+// Package doubts finds the failed and cancelled emails that may have been delivered, and other work that is risky to repeat.
+// It starts no goroutine.
 package doubts
 
 import (
@@ -32,12 +33,17 @@ func (s *Search) AddRange(run uid.Workflow, first, last dag.ID) { s.ranges.add(r
 
 // Find returns the jobs in those places whose emails may have been delivered, in order. For a step, it returns the flow.
 func (s *Search) Find(ctx context.Context, q *db.Queries) ([]uid.Job, error) {
-	emails, err := s.ranges.findEmails(ctx, q)
+	return s.find(ctx, q, func(r *ranges) ([]email, error) { return r.findEmails(ctx, q) })
+}
+
+// find returns those of the candidates that are in the places of the search.
+func (s *Search) find(ctx context.Context, q *db.Queries, candidatesIn func(*ranges) ([]email, error)) ([]uid.Job, error) {
+	emails, err := candidatesIn(&s.ranges)
 	if err != nil {
 		return nil, err
 	}
 	emails = slices.DeleteFunc(emails, func(e email) bool { return e.isUsed })
-	inScopes, enclosing, err := s.findInScopes(ctx, q)
+	inScopes, enclosing, err := s.findInScopes(ctx, q, candidatesIn)
 	if err != nil {
 		return nil, err
 	}

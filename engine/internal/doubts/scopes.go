@@ -92,7 +92,7 @@ func (s *Search) Except(run uid.Workflow, job dag.ID) {
 }
 
 // findInScopes returns the emails that the scopes repeat, and the nodes around those.
-func (s *Search) findInScopes(ctx context.Context, q *db.Queries) (emails []email, enclosing map[uid.Job]bool, err error) {
+func (s *Search) findInScopes(ctx context.Context, q *db.Queries, candidatesIn func(*ranges) ([]email, error)) (emails []email, enclosing map[uid.Job]bool, err error) {
 	if len(s.scopes) == 0 {
 		return nil, nil, nil
 	}
@@ -100,7 +100,7 @@ func (s *Search) findInScopes(ctx context.Context, q *db.Queries) (emails []emai
 	if err != nil {
 		return nil, nil, err
 	}
-	emails, err = reach.findEmails(ctx, q)
+	emails, err = candidatesIn(&reach)
 	if err != nil || len(emails) == 0 {
 		return nil, nil, err
 	}

@@ -340,6 +340,66 @@ func (q *Queries) RangesOfCalls(ctx context.Context, arg RangesOfCallsParams) ([
 	return items, nil
 }
 
+const riskyFailures = `-- name: RiskyFailures :many
+SELECT r.id::uuid AS id, array_agg(f.node)::int4[] AS nodes, array_agg(f.route < 0)::bool[] AS are_rejections
+  FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS lo, unnest($3::int4[]) AS hi) r
+ CROSS JOIN LATERAL (
+    SELECT i.node, i.route, i.outcome, i.flags, i.error, i.error_codes FROM finished_jobs i
+     WHERE i.workflow_id = r.id AND i.node BETWEEN r.lo AND r.hi AND i.workflow_id BETWEEN $4::uuid AND $5::uuid AND i.error IS NOT NULL
+    OFFSET 0) f
+ WHERE f.route = $6::int4 AND f.outcome = 2 AND f.error <> $7::text
+    OR f.route > 0 AND f.outcome & 6 <> 0 AND coalesce(f.flags, 0) & 4096 = 0
+       AND concat(f.error_codes, ' ', f.error) LIKE ANY($8::text[])
+ GROUP BY r.id
+`
+
+type RiskyFailuresParams struct {
+	Ids           []uid.Workflow
+	Los           []int32
+	His           []int32
+	First         uid.Workflow
+	Last          uid.Workflow
+	ApprovalRoute int32
+	Undecided     string
+	Patterns      []string
+}
+
+type RiskyFailuresRow struct {
+	ID            uid.Workflow
+	Nodes         []int32
+	AreRejections []bool
+}
+
+// The rejected approvals in some ranges, and the failed and cancelled jobs whose last errors match a pattern. Flows only repeat such errors.
+func (q *Queries) RiskyFailures(ctx context.Context, arg RiskyFailuresParams) ([]RiskyFailuresRow, error) {
+	rows, err := q.db.Query(ctx, riskyFailures,
+		arg.Ids,
+		arg.Los,
+		arg.His,
+		arg.First,
+		arg.Last,
+		arg.ApprovalRoute,
+		arg.Undecided,
+		arg.Patterns,
+	)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var items []RiskyFailuresRow
+	for rows.Next() {
+		var i RiskyFailuresRow
+		if err := rows.Scan(&i.ID, &i.Nodes, &i.AreRejections); err != nil {
+			return nil, err
+		}
+		items = append(items, i)
+	}
+	if err := rows.Err(); err != nil {
+		return nil, err
+	}
+	return items, nil
+}
+
 const stepsWithPhrase = `-- name: StepsWithPhrase :many
 SELECT r.id::uuid AS id, array_agg(c.node)::int4[] AS flows, array_agg(c.place)::int4[] AS places, array_agg(c.body)::bytea[] AS bodies
   FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS lo, unnest($3::int4[]) AS hi) r

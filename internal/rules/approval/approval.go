@@ -234,6 +234,10 @@ type Decision struct {
 	Values map[string]any `json:"values,omitempty"`
 }
 
+// ErrRejectionIsFinal is why a rejected approval cannot be counted as succeeded.
+var ErrRejectionIsFinal = errors.New("somebody has rejected this approval, so it cannot count as succeeded; " +
+	"to ask for a new decision, retry it, and to accept the rejection, resolve it (give-up)")
+
 // Rejected is the error of an approval to which somebody has said no.
 func Rejected(by, reason string) string {
 	if by == "" || by == "anonymous" {

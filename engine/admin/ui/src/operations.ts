@@ -267,7 +267,8 @@ export async function startBulk(action: Bulk, chosen: Selection, settings: BulkS
       ...(answer.inputs.signal ? { signal: answer.inputs.signal, valueJson: answer.inputs.value ?? "" } : {}),
     });
     const confirmed = isRepair ? await count(how(answer.options, answer.despite)).catch(() => extent) : extent;
-    void tellOutcome(id, `${w.verb}: ${confirmed.text}${spared > 0 && answer.options.force ? ` and ${spared} more` : ""}`);
+    const pause = confirmed.summary?.risks?.find((risk) => risk.includes("in a paused run"));
+    void tellOutcome(id, `${w.verb}: ${confirmed.text}${spared > 0 && answer.options.force ? ` and ${spared} more` : ""}${pause ? `. This ${pause}` : ""}`);
     return true;
   } catch (e) {
     toast(explain(e), "error");
