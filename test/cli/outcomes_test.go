@@ -32,7 +32,7 @@ func TestARequestIDCountsOncePerRun(t *testing.T) {
 	t.Parallel()
 	s := newFiguresScene(t)
 	works(t, s.worker)
-	first, second, requestID := s.runToEnd(s.namedPart("a", 9)), s.runToEnd(s.namedPart("b", 9)), uid.New().String()
+	first, second, requestID := s.runToEnd(s.part.Job(partArgs{8})), s.runToEnd(s.part.Job(partArgs{9})), uid.New().String()
 	for i, run := range []string{first, second, first} {
 		res := responseTo(t, s.api.Retry, &heddlev1.RetryRequest{WorkflowId: run, RequestId: requestID})
 		if res.GetDuplicate() != (i == 2) {
