@@ -84,8 +84,7 @@ func (p *program) showStatus(ctx context.Context, e *dial.Engine, s *heddlev1.Si
 		return err
 	}
 	p.say(p.unservedReaderWarnings(ctx, e, "")...)
-	isKeeper := func(w *heddlev1.Workflow) bool { return w.GetFlow() && builtin.IsLockKind(flow.Prefix+w.GetName()) }
-	running := slices.DeleteFunc(s.GetOverview().GetRunning(), isKeeper)
+	running := s.GetOverview().GetRunning()
 	workflows := p.workflowListing(running)
 	return p.printBelow(output.Grid{Columns: workflows.columns, Rows: mapped(running, workflows.tableRow)})
 }

@@ -135,7 +135,7 @@ func newPages(ctx context.Context, store Store, node Node, wg *sync.WaitGroup) *
 	p.repaired = newReading(p, problemsInterval, func(ctx context.Context) (*model.RepairedRuns, error) { return store.RepairedRuns(ctx) })
 	p.slowest = newReading(p, queuesInterval, p.readSlowest)
 	p.running = newReading(p, runningInterval, func(ctx context.Context) ([]*heddlev1.Workflow, error) {
-		res, err := store.Workflows(ctx, &heddlev1.ListRequest{States: []heddlev1.State{heddlev1.State_STATE_RUNNING}, PageSize: overviewRunning, WholeFlows: true})
+		res, err := store.Workflows(ctx, &heddlev1.ListRequest{States: []heddlev1.State{heddlev1.State_STATE_RUNNING}, PageSize: overviewRunning, WholeFlows: true, HideInternals: true})
 		return res.GetWorkflows(), err
 	})
 	return p

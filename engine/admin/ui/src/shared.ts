@@ -61,7 +61,7 @@ export { NotFound } from "./pages/notfound.tsx";
 export { CARD_OPTIONS, planOf } from "./plan.ts";
 export { restartFlow } from "./retries.ts";
 export { go, href, param, path, setQuery, withQuery } from "./router.ts";
-export { findIds } from "./ids.ts";
+export { findIds, listedRun } from "./ids.ts";
 export { base, call, callWithId, explain, RpcError } from "./rpc.ts";
 export { SectionHeading } from "./sections.tsx";
 export { saveFile } from "./save.ts";

@@ -1,3 +1,5 @@
+import { capital } from "../format.ts";
+
 /** What has become of the node. */
 export function outcome(state: string | undefined, error = "", notTaken = false): string {
   switch (state) {
@@ -5,6 +7,6 @@ export function outcome(state: string | undefined, error = "", notTaken = false)
     case "STATE_SKIPPED": return "The workflow no longer needs an answer";
     case "STATE_BLOCKED": return notTaken ? "Already answered: the first answer counts" : "Saved: the workflow will use your answer when it reaches this approval";
     case "STATE_CANCELLED": return `Not approved: ${error || "the request was cancelled"}`;
-    default: return error ? `Not approved: ${error}` : "Not approved";
+    default: return error ? `Not approved. ${capital(error)}` : "Not approved";
   }
 }

@@ -25,7 +25,9 @@ export function Page(): JSX.Element {
   const types = type === "all" ? typeTabs.map((tab) => tab.value || "change") : [type].filter(Boolean);
   const conditions = { types, author: param("by"), action: param("action"), workflowId: param("run") };
   const list = useList<Deed>(`audit ${JSON.stringify(conditions)}`, async (page, signal) => {
-    const answer = await call("AuditService/List", { ...page, ...conditions, workflowId: await wholeId(conditions.workflowId, signal) }, signal);
+    const workflowId = await wholeId(conditions.workflowId, signal);
+    if (workflowId === undefined) return { rows: [], next: "" };
+    const answer = await call("AuditService/List", { ...page, ...conditions, workflowId }, signal);
     return { rows: answer.deeds ?? [], next: answer.nextPageToken ?? "", searchedBackTo: answer.searchedBackTo };
   }, (d) => d.id ?? "");
   return (
@@ -61,10 +63,11 @@ export function Page(): JSX.Element {
   );
 }
 
-/** Completes the short ID that lists show. Any other text is returned as it is, for the engine to refuse. */
-async function wholeId(text: string, signal: AbortSignal): Promise<string> {
+/** Completes the short ID that lists show. The result is undefined for a text that is not the ID of one run. */
+async function wholeId(text: string, signal: AbortSignal): Promise<string | undefined> {
+  if (/^([0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})?$/i.test(text)) return text; // the run may have been deleted
   const ids = await findIds(text, signal);
-  return ids.length === 1 ? ids[0]!.split("/")[0]! : text;
+  return ids.length === 1 ? ids[0]!.split("/")[0]! : undefined;
 }
 
 function Nothing({ filtered }: { filtered: boolean }): JSX.Element {
@@ -72,6 +75,7 @@ function Nothing({ filtered }: { filtered: boolean }): JSX.Element {
     <div class="panel empty">
       <h2>{filtered ? "No entry matches" : "No changes yet"}</h2>
       <p>{filtered ? "Try another tab, or clear a filter." : "When somebody cancels or retries work, pauses a queue, or changes a limit or a schedule, it is listed here."}</p>
+      {param("run") ? <p class="muted">A run is found here only by its ID. To get the ID for a name or a unique key, <a href={href("/find", { q: param("run") })}>search for the run</a>.</p> : null}
     </div>
   );
 }

@@ -1,36 +1,40 @@
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import { parseTokens, repeatedName, tokenHelp, tokenNames, withToken, writeTokens, type Token } from "../filter.ts";
+import { globalSearchOf, parseTokens, repeatedName, tokenHelp, tokenNames, withToken, writeTokens, type Token } from "../filter.ts";
+import { go } from "../router.ts";
 import { Icon } from "./icon.tsx";
 import { toast } from "./toast.tsx";
 
-/** A line for tokens, with the tokens in force as chips that can be taken away. */
+/** A line for tokens, with the tokens in force as chips that can be taken away. Text without a filter name is searched for everywhere. */
 export function TokenSearch({ value, set }: { value: string; set: (text: string) => void }): JSX.Element {
   const tokens = parseTokens(value);
   const [text, setText] = useState("");
-  const [focus, setFocus] = useState(false);
+  const [offering, setOffering] = useState(false);
   const field = useRef<HTMLInputElement>(null);
   useEffect(() => setText(""), [value]);
   const word = text.split(/\s+/).at(-1) ?? "";
   const offers = word.includes(":") ? [] : tokenNames.filter((n) => n.startsWith(word.toLowerCase()));
   const add = (): void => {
+    const [added, asked] = [parseTokens(text), globalSearchOf(text)];
+    const hasId = added.some((t) => t.name === "workflow" || t.name === "id");
+    if (asked && !asked.as && !hasId) return go("/find", { q: text.trim() });
     const problem = repeatedName(text);
     if (problem) {
       toast(problem, "error"); // the text stays in the field, to be corrected
       return;
     }
-    const added = parseTokens(text);
+    setOffering(false); // the offers would cover the result
     if (added.length > 0) set(writeTokens(added.reduce(withToken, tokens)));
   };
   return (
     <form class="search" role="search" aria-label="Filter" onSubmit={(e) => { e.preventDefault(); add(); }}
-      onFocusIn={() => setFocus(true)} onFocusOut={(e) => { if (!(e.relatedTarget instanceof Node && e.currentTarget.contains(e.relatedTarget))) setFocus(false); }}>
+      onFocusIn={() => setOffering(true)} onFocusOut={(e) => { if (!(e.relatedTarget instanceof Node && e.currentTarget.contains(e.relatedTarget))) setOffering(false); }}>
       <div class="line">
         <Icon name="filter" />
         <Chips tokens={tokens} remove={(t) => { set(writeTokens(tokens.filter((o) => o !== t))); field.current?.focus(); }} />
         <input
           ref={field} type="text" aria-label="Filters" placeholder={tokens.length > 0 ? "Add a filter" : "kind:mail.send queue:bulk error:timeout"} value={text} spellcheck={false} autocomplete="off" autocapitalize="off"
-          onInput={(e) => setText(e.currentTarget.value)}
+          onInput={(e) => { setText(e.currentTarget.value); setOffering(true); }} onClick={() => setOffering(true)}
           onKeyDown={(e) => {
             if (e.key === "Backspace" && text === "" && tokens.length > 0) set(writeTokens(tokens.slice(0, -1)));
             else if (e.key === "Escape") e.currentTarget.blur();
@@ -38,7 +42,7 @@ export function TokenSearch({ value, set }: { value: string; set: (text: string)
         />
         {text ? <button type="submit" class="small">Filter</button> : null}
       </div>
-      {focus && offers.length > 0 ? (
+      {offering && offers.length > 0 ? (
         <div class="offers">
           {offers.map((n) => (
             <button key={n} type="button" class="quiet" onClick={() => { setText(text.slice(0, text.length - word.length) + n + ":"); field.current?.focus(); }}>

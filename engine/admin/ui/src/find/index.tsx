@@ -10,7 +10,7 @@ import { globalSearchOf, ID_HINT, token } from "../filter.ts";
 import { isRecord } from "../format.ts";
 import { useSubject } from "../frame.tsx";
 import type { Job, JobFilter, ListRequest, Workflow } from "../gen/api.ts";
-import { findIds } from "../ids.ts";
+import { findIds, listedRun } from "../ids.ts";
 import { jobColumns, jobHref } from "../jobrow.tsx";
 import { useLoad, type Loaded } from "../load.ts";
 import { useList, type List } from "../page.ts";
@@ -132,7 +132,7 @@ function useIds(text: string): Loaded<{ workflows: Workflow[]; jobs: Job[] }> {
     const ids = await findIds(text, signal);
     const [runs, nodes] = [ids.filter((id) => !id.includes("/")), ids.filter((id) => id.includes("/"))];
     return {
-      workflows: await Promise.all(runs.map(async (workflowId) => (await call("WorkflowService/Get", { workflowId }, signal)).workflow ?? {})),
+      workflows: await Promise.all(runs.map((id) => listedRun(id, signal))),
       jobs: await Promise.all(nodes.map(async (id) => (await call("JobService/Get", { id }, signal)).job ?? {})),
     };
   });

@@ -9,7 +9,7 @@ import { StateBadge } from "../components/state.tsx";
 import { Table } from "../components/table.tsx";
 import { Took } from "../components/time.tsx";
 import { now, thisInstant } from "../clock.ts";
-import { count, duration, isLockKind, millis, number, short, shortCount } from "../format.ts";
+import { count, duration, millis, number, short, shortCount } from "../format.ts";
 import type { Count, Minute, Overview, Totals, Workflow } from "../gen/api.ts";
 import { connection, overview, totals, useView } from "../live.ts";
 import { useLoad } from "../load.ts";
@@ -60,9 +60,8 @@ const RECENT_RUNS = 5;
 /** The newest runs, followed by a few older ones that are still open. Open runs have live counts. */
 function RecentRuns({ open, openCount }: { open: Workflow[]; openCount: Count | undefined }): JSX.Element {
   const read = useLoad("recent runs", (signal) => call("WorkflowService/List", { pageSize: RECENT_RUNS, wholeFlows: true, withCauses: true }, signal), 5000);
-  const live = open.filter((w) => !w.flow || !isLockKind(`flow:${w.name}`));
-  const newest = (read.data?.workflows ?? []).map((w) => (w.finishedAt ? w : { ...w, ...live.find(({ id }) => id === w.id) }));
-  const older = live.filter((w) => !newest.some(({ id }) => id === w.id)).slice(0, RECENT_RUNS);
+  const newest = (read.data?.workflows ?? []).map((w) => (w.finishedAt ? w : { ...w, ...open.find(({ id }) => id === w.id) }));
+  const older = open.filter((w) => !newest.some(({ id }) => id === w.id)).slice(0, RECENT_RUNS);
   const runs = [...newest, ...older].toSorted((a, b) => (millis(b.createdAt) ?? 0) - (millis(a.createdAt) ?? 0));
   return (
     <section class="panel" aria-labelledby="recent">

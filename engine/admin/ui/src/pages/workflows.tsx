@@ -8,7 +8,7 @@ import { Table } from "../components/table.tsx";
 import { Tabs } from "../components/tabs.tsx";
 import { shortCount } from "../format.ts";
 import type { JobFilter, Workflow } from "../gen/api.ts";
-import { findIds } from "../ids.ts";
+import { findIds, listedRun } from "../ids.ts";
 import { totals } from "../live.ts";
 import { useList } from "../page.ts";
 import { href, param, setQuery } from "../router.ts";
@@ -66,7 +66,7 @@ export function WorkflowsPage(): JSX.Element {
 /** The runs whose ID begins or ends with a text. */
 async function runsWithId(text: string, signal: AbortSignal): Promise<Workflow[]> {
   const ids = (await findIds(text, signal)).filter((id) => !id.includes("/"));
-  return Promise.all(ids.map(async (workflowId) => (await call("WorkflowService/Get", { workflowId }, signal)).workflow ?? {}));
+  return Promise.all(ids.map((id) => listedRun(id, signal)));
 }
 
 function search(line: string): void {

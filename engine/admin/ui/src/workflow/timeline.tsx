@@ -196,7 +196,7 @@ function Chart({ id, model, scene, answer }: { id: string; model: Model; scene: 
             <button type="button" class="small" aria-label="Zoom in (+)" title="Zoom in (+), or hold Ctrl and turn the wheel" onClick={() => zoom(1.5)}><Icon name="plus" /></button>
             <button type="button" class="small" aria-label="Show the whole time (f)" title="Show the whole time (f)" onClick={() => setView(undefined)} disabled={!view}><Icon name="fit" /></button>
           </span>
-          <span class="muted num">{dateTime(scale.from)} · {duration(Math.max(0, Math.min(scale.to, until) - scale.from))}</span>
+          <span class="muted num wf-period">{dateTime(scale.from)} · {duration(Math.max(0, Math.min(scale.to, until) - scale.from))}</span>
           <span class="grow" />
           <span class="wf-key muted" aria-hidden="true"><i data-what="waiting" />waits<i data-what="delayed" />not due yet<i data-what="attempt" />runs{rows.some((r) => r.pieces.some((p) => p.what === "dismissed")) ? <><i data-what="dismissed" />counted as succeeded</> : null}</span>
         </div>
