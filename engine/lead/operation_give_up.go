@@ -14,7 +14,7 @@ import (
 )
 
 // heldJobs has, for each running give-up, one of its jobs for each node that they keep on hold. It is lost if the leader
-// changes. The holds then remain, and the overview still lists their failures.
+// changes or somebody stops the operation. The holds then remain, and the overview still lists their failures.
 type heldJobs map[uid.Workflow]map[uid.Job]model.OperationJob
 
 // giveUpPage resolves the jobs of a page. After the last page, it ends the holds that no other failure justifies, which

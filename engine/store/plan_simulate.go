@@ -113,8 +113,12 @@ func (set *retrySet) countDependents(maxNodes int32) error {
 			continue
 		}
 		sim, err := r.simulate()
-		if sim == nil {
+		if err != nil {
 			return err
+		}
+		if sim == nil { // the total is no longer exact, and the transaction may be aborted
+			found.Nodes = int64(maxNodes)
+			continue
 		}
 		refinePreview(plan.Preview, sim)
 		if extent := plan.Extent(nil); !extent.AtLeast && !extent.UpTo {

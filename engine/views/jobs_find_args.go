@@ -33,20 +33,24 @@ type argsFilter struct {
 	args     string // in lower case
 	argsHint string // a part of it that no writer of JSON escapes, by which Postgres leaves out most rows
 	// argsFields is nil unless the text has the form "name: value, name: value", in which lists show fields. They find
-	// those fields in JSON. The space after a colon is optional.
+	// those fields in JSON. The space after the first colon is optional.
 	argsFields []*regexp.Regexp
 }
 
 var (
 	neverEscaped = regexp.MustCompile(`[\w .@-]+`)
-	shownField   = regexp.MustCompile(`(?:^|, +)([A-Za-z_][\w-]*): *`)
+	shownField   = regexp.MustCompile(`(?:^|, +)([\w-]+): +`)
+	firstField   = regexp.MustCompile(`^([A-Za-z_][\w-]*:) *`)
 	plainNumber  = regexp.MustCompile(`^-?\d+(\.\d+)?$`)
 	jsonEscapes  = regexp.MustCompile(`(?:\\u[[:xdigit:]]{4}|\\["\\/bfnrt])+`)
 )
 
 func newArgsFilter(text string) argsFilter {
 	f := argsFilter{args: strings.ToLower(text)}
-	if starts := shownField.FindAllStringSubmatchIndex(text, -1); len(starts) > 0 && starts[0][0] == 0 && !strings.HasSuffix(text, ":") {
+	if !strings.HasSuffix(text, ":") {
+		text = firstField.ReplaceAllString(text, "$1 ")
+	}
+	if starts := shownField.FindAllStringSubmatchIndex(text, -1); len(starts) > 0 && starts[0][0] == 0 {
 		values := shownField.Split(text, -1)[1:]
 		for i, value := range values {
 			name := text[starts[i][2]:starts[i][3]]

@@ -18,6 +18,8 @@ func TestArgumentsAreFoundByAFieldAsListsShowIt(t *testing.T) {
 		{"customer: 33", `{"order":33}`, false},
 		{"Customer:33", `{"customer":33}`, true},
 		{"Customer:33", `{"customer":330}`, false},
+		{"2fa: yes", `{"2fa":"yes"}`, true},
+		{"links: a, https://b", `{"links":"a, https://b"}`, true},
 		{"customer:", `{"customer":33}`, false},
 		{"at: Jan 3, 12:30", `{"at":"Jan 3, 12:30"}`, true},
 		{"https://a.example/b", `{"url":"https://a.example/b"}`, true},

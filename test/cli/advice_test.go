@@ -101,7 +101,7 @@ func TestARetryAfterARefundNeedsConfirmation(t *testing.T) {
 		s.want(s.line("explain "+id), exitDone, " --recommended --despite refund\n", warning)
 		s.want(s.heddle("n\n", "retry", id, "--recommended"), exitRefused, warning, "will run: ", `risk:     does not revert "refund"`, "[y/N]")
 	}
-	s.want(s.line("retry --dry-run --despite refund workflow:"+refunded), exitDone, warning, ", plus any dependent work\n")
+	s.want(s.line("retry --dry-run --despite refund workflow:"+refunded), exitDone, warning, "will run: 2 jobs")
 	_, preview, _ := strings.Cut(s.line("show "+s.runToEnd(sell.Job(false))).out, "failed job; to see what an explicit retry would do: heddle ")
 	preview, _, _ = strings.Cut(preview, "\n")
 	s.want(s.line(preview), exitDone, warning)

@@ -1,11 +1,11 @@
 import type { JSX } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { globalSearchOf, parseTokens, repeatedName, tokenHelp, tokenNames, withToken, writeTokens, type Token } from "../filter.ts";
-import { go } from "../router.ts";
+import { go, param } from "../router.ts";
 import { Icon } from "./icon.tsx";
 import { toast } from "./toast.tsx";
 
-/** A line for tokens, with the tokens in force as chips that can be taken away. Text without a filter name is searched for everywhere. */
+/** A line for tokens, with the tokens in force as chips that can be taken away. While the list has no filter, text without a filter name is searched for everywhere. */
 export function TokenSearch({ value, set }: { value: string; set: (text: string) => void }): JSX.Element {
   const tokens = parseTokens(value);
   const [text, setText] = useState("");
@@ -17,7 +17,8 @@ export function TokenSearch({ value, set }: { value: string; set: (text: string)
   const add = (): void => {
     const [added, asked] = [parseTokens(text), globalSearchOf(text)];
     const hasId = added.some((t) => t.name === "workflow" || t.name === "id");
-    if (asked && !asked.as && !hasId) return go("/find", { q: text.trim() });
+    const isFiltered = tokens.length > 0 || param("state") !== "";
+    if (asked && !asked.as && !hasId && !isFiltered) return go("/find", { q: text.trim() });
     const problem = repeatedName(text);
     if (problem) {
       toast(problem, "error"); // the text stays in the field, to be corrected
