@@ -5,6 +5,7 @@ go 1.27.0
 replace github.com/heddle-io/heddle => ../
 
 require (
+	connectrpc.com/connect v1.21.1
 	github.com/dbos-inc/dbos-transact-golang v1.9.0
 	github.com/heddle-io/heddle v0.0.0
 	github.com/jackc/pgx/v5 v5.14.1
@@ -17,7 +18,6 @@ require (
 )
 
 require (
-	connectrpc.com/connect v1.21.1 // indirect
 	connectrpc.com/grpcreflect v1.3.1 // indirect
 	github.com/armon/go-metrics v0.4.1 // indirect
 	github.com/bahlo/generic-list-go v0.2.0 // indirect
