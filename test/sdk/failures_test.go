@@ -39,35 +39,39 @@ func TestWaitSaysWhy(t *testing.T) {
 	var wg sync.WaitGroup
 	for _, c := range []struct {
 		name string
-		wait func(ctx context.Context) error
+		wait func(ctx context.Context, client *heddle.Client) error
 		want string
 	}{
-		{"kind", func(ctx context.Context) error {
-			_, err := nobody.Call(ctx, p.c, heddle.None{})
+		{"kind", func(ctx context.Context, client *heddle.Client) error {
+			_, err := nobody.Call(ctx, client, heddle.None{})
 			return err
 		}, `wait: context deadline exceeded: no connected worker handles kind "m.nobody" in queue "default"; start one that has a handler for this job kind`},
-		{"queue", func(ctx context.Context) error {
-			_, err := noop.Call(ctx, p.c, heddle.None{}, heddle.JobOptions{Queue: "bulk"})
+		{"queue", func(ctx context.Context, client *heddle.Client) error {
+			_, err := noop.Call(ctx, client, heddle.None{}, heddle.JobOptions{Queue: "bulk"})
 			return err
 		}, `wait: context deadline exceeded: no connected worker serves queue "bulk"; start one that does`},
-		{"workflow", func(ctx context.Context) error {
+		{"workflow", func(ctx context.Context, client *heddle.Client) error {
 			wf := heddle.NewWorkflow("x")
 			outer := wf.Batch("outer")
 			inner := outer.Batch("inner")
 			inner.Add(nobody.Job(heddle.None{}))
 			wf.Add(noop.Job(heddle.None{})).After(outer)
-			_, err := p.submit(wf).Wait(ctx, "outer")
+			run, err := client.Submit(ctx, wf)
+			if err == nil {
+				_, err = run.Wait(ctx, "outer")
+			}
 			return err
 		}, `no connected worker handles kind "m.nobody"`},
-		{"time", func(ctx context.Context) error {
-			_, err := noop.Call(ctx, p.c, heddle.None{}, heddle.JobOptions{Delay: time.Hour})
+		{"time", func(ctx context.Context, client *heddle.Client) error {
+			_, err := noop.Call(ctx, client, heddle.None{}, heddle.JobOptions{Delay: time.Hour})
 			return err
 		}, "the job is due at "},
 	} {
+		client := p.clientWith() // the waits of one client ask in turn, with pauses of up to ten seconds on a slow engine
 		wg.Go(func() {
 			ctx, cancel := context.WithTimeout(p.ctx, 17*time.Second) // leaves a slow engine time to give the reason
 			defer cancel()
-			if err := c.wait(ctx); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), c.want) {
+			if err := c.wait(ctx, client); !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), c.want) {
 				t.Errorf("%s: %v, want %s", c.name, err, c.want)
 			}
 		})
