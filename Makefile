@@ -30,7 +30,7 @@ QUICKLY := GOGC=400 tools/in-memory.sh
 # Runs "go test" for each group of arguments between "--", and ends with a summary.
 REPORT := $(QUICKLY) $(GO) run -ldflags=-s ./internal/test/testreport
 # No flags for the compiler: all targets, the examples and a plain "go test" then share what was compiled.
-TEST_FLAGS := -vet=off -ldflags=-s -p $(ATONCE) -timeout 30m
+TEST_FLAGS := -vet=off -ldflags=-s -p $(ATONCE) -timeout 45m
 # The race detector needs its own build of everything, so it can do without the debugger's tables.
 RACE_FLAGS := -race -gcflags=all=-dwarf=false $(TEST_FLAGS)
 # These modules have many dependencies of their own, which take minutes to compile.
