@@ -144,6 +144,7 @@ func (s *workflowService) GiveUp(ctx context.Context, req *connect.Request[heddl
 	notes, err := s.notesAfterGiveUp(ctx, node)
 	if err != nil { // the give-up is stored all the same
 		s.errors.log.WarnContext(ctx, "cannot read the state of a run after a give-up", "workflow", node.Workflow, "error", err)
+		notes = append(notes, "The command has taken effect, but the engine could not check whether the run is still on hold. Check the run.")
 	}
 	return connect.NewResponse(&heddlev1.GiveUpResponse{Notes: notes}), nil
 }
