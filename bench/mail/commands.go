@@ -136,8 +136,8 @@ func (s *session) runActions(ctx context.Context, costs map[string][]cost) error
 	return nil
 }
 
-// heddleCommand returns the action of a command line. FILE stands for the workflow file, RUN for the campaign,
-// and FIRST and LAST for the jobs of those rows.
+// heddleCommand returns the action of a command line. FILE is replaced with the workflow file, RUN with the campaign,
+// and FIRST and LAST with the jobs of those rows.
 func heddleCommand(line string) func(*session, context.Context) error {
 	return func(s *session, ctx context.Context) error { return s.heddle(ctx, io.Discard, line) }
 }
@@ -210,7 +210,8 @@ func (s *session) cancelRun(ctx context.Context) error {
 	return err
 }
 
-// retryRun returns when all jobs are reset. It asks once a second, as the command does on a terminal.
+// retryRun returns when all jobs are reset. No event reports that, so it polls once a second, as the command does on a
+// terminal. Faster polling would add to the measured CPU time. The elapsed time can therefore be a second too long.
 func (s *session) retryRun(ctx context.Context) error {
 	if err := s.heddle(ctx, io.Discard, "retry RUN --yes"); err != nil {
 		return err

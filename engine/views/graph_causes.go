@@ -22,7 +22,8 @@ const (
 	maxDepthToRepair = 20
 )
 
-// nodeEvent is an event that a node can wait for. The last one that it has waited for is its cause. The zero value stands for the start of the run.
+// nodeEvent is an event that a node can wait for. A node's cause is the last such event.
+// The zero value means the start of the run.
 type nodeEvent struct {
 	node int32
 	// at is when the node finished, or when it added the waiting node with AddNow. If isStart is set, the node is a

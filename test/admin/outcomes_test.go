@@ -31,7 +31,7 @@ const (
 	overtakenRequest // another operator has done the same a moment earlier
 )
 
-// mishapProxy stands between the page and an engine, and lets the next request for one method meet a mishap.
+// mishapProxy is a proxy between the admin page and an engine. It injects a fault into the next request for one method.
 type mishapProxy struct {
 	url    string
 	method string

@@ -137,7 +137,7 @@ func TestAnAddedJobWasCreatedWhenItWasAdded(t *testing.T) {
 	})
 	s.works(w)
 	wf := heddle.NewWorkflow("campaign")
-	wf.Batch("mails").AddFrom(list.Job(0))
+	wf.Batch("emails").AddFrom(list.Job(0))
 	r := s.submit(wf)
 	s.ended(r, heddle.Succeeded)
 	addedAt := s.count(`SELECT floor(extract(epoch FROM added_at) * 1000)::int8 FROM append_keys WHERE workflow_id = $1`, r.ID())
