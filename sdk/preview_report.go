@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // FindingType is a way in which new code would affect an open flow. Later releases may add more.
@@ -159,9 +159,9 @@ func (r *PreviewReport) Err() error {
 		return r.acceptErr
 	}
 	first := failing[0]
-	text := fmt.Sprintf("%s of kind %q %s", counted(len(first.Flows), "open flow"), first.Kind, first.Text)
+	text := fmt.Sprintf("%s of kind %q %s", english.Count(len(first.Flows), "open flow"), first.Kind, first.Text)
 	if len(failing) > 1 {
-		text += fmt.Sprintf(" (and %s)", counted(len(failing)-1, "other finding"))
+		text += fmt.Sprintf(" (and %s)", english.Count(len(failing)-1, "other finding"))
 	}
 	return fmt.Errorf("preview: %s; change the code, or call Accept if the finding is intentional", text)
 }
@@ -189,7 +189,7 @@ func (r *PreviewReport) String() string {
 		if kind.Unchanged == 1 {
 			verb = "goes"
 		}
-		lines = append(lines, fmt.Sprintf("%s: %s; %s %s on unchanged", kind.Kind, counted(kind.Flows, "open flow"), withCommas(kind.Unchanged), verb))
+		lines = append(lines, fmt.Sprintf("%s: %s; %s %s on unchanged", kind.Kind, english.Count(kind.Flows, "open flow"), english.Number(kind.Unchanged), verb))
 		findings := slices.DeleteFunc(slices.Clone(r.Findings), func(f Finding) bool { return f.Kind != kind.Kind })
 		lines = append(lines, findingLines(findings)...)
 	}
@@ -206,7 +206,7 @@ func findingLines(findings []Finding) []string {
 		if finding.Accepted {
 			texts[i] += " (accepted)"
 		}
-		countWidth = max(countWidth, len(withCommas(len(finding.Flows))))
+		countWidth = max(countWidth, len(english.Number(len(finding.Flows))))
 		if len(texts[i]) <= alignedWidth {
 			textWidth = max(textWidth, len(texts[i]))
 		}
@@ -220,28 +220,12 @@ func findingLines(findings []Finding) []string {
 		if len(finding.Flows) > shownFlows {
 			examples = append(examples, "…")
 		}
-		lines = append(lines, fmt.Sprintf("  %*s  %-*s  %s", countWidth, withCommas(len(finding.Flows)), textWidth, texts[i], strings.Join(examples, ", ")))
+		lines = append(lines, fmt.Sprintf("  %*s  %-*s  %s", countWidth, english.Number(len(finding.Flows)), textWidth, texts[i], strings.Join(examples, ", ")))
 	}
 	if len(findings) > len(shown) {
-		lines = append(lines, "  and "+counted(len(findings)-len(shown), "other finding"))
+		lines = append(lines, "  and "+english.Count(len(findings)-len(shown), "other finding"))
 	}
 	return lines
-}
-
-// counted writes a number with its noun, as in "1,204 open flows".
-func counted(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return withCommas(n) + " " + noun
-}
-
-func withCommas(n int) string {
-	text := strconv.Itoa(n)
-	for i := len(text) - 3; i > 0; i -= 3 {
-		text = text[:i] + "," + text[i:]
-	}
-	return text
 }
 
 // previewTally gathers the findings of one flow after the other.

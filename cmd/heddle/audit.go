@@ -11,6 +11,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 func (p *program) auditCommand() *cobra.Command {
@@ -77,9 +78,9 @@ func (p *program) auditSubject(d *heddlev1.Deed) (on, note string) {
 	case d.GetNodes() == 0:
 		return d.GetNote(), ""
 	case d.GetNodes() > 1 && isAboutWholeRuns(d):
-		return howMany(int64(d.GetNodes()), "run"), d.GetNote()
+		return english.Count(d.GetNodes(), "run"), d.GetNote()
 	case d.GetNodes() > 1:
-		return howMany(int64(d.GetNodes()), "job") + " of " + cmp.Or(d.GetUnique(), d.GetWorkflow(), d.GetWorkflowId(), "several workflows"), d.GetNote()
+		return english.Count(d.GetNodes(), "job") + " of " + cmp.Or(d.GetUnique(), d.GetWorkflow(), d.GetWorkflowId(), "several workflows"), d.GetNote()
 	}
 	on = p.shortID(d.GetWorkflowId())
 	if d.GetNode() > 0 && d.GetWorkflow() != "" {
@@ -99,7 +100,7 @@ func isAboutWholeRuns(d *heddlev1.Deed) bool {
 // withTimesAndAddress adds to a note how often the call was made, and from where.
 func withTimesAndAddress(note string, d *heddlev1.Deed) string {
 	if d.GetTimes() > 1 {
-		note += " " + howMany(d.GetTimes(), "time")
+		note += " " + english.Count(d.GetTimes(), "time")
 	}
 	if d.GetAddress() != "" {
 		note += " from " + d.GetAddress()

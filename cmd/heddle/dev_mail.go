@@ -23,6 +23,7 @@ import (
 	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/network/loopback"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // Work with caught mails and work with real ones have databases of their own, in these directories. In one
@@ -179,7 +180,7 @@ func (c *mailCatcher) startReports(out io.Writer, engineURL string) error {
 		warned := map[string]bool{}
 		for pace.Sleep(ctx, mailReportInterval) == nil {
 			if n := c.store.Count(); n != reportedCount {
-				fmt.Fprintf(out, "%s caught so far, none sent: %s\n", howMany(n, "email"), c.pageURL)
+				fmt.Fprintf(out, "%s caught so far, none sent: %s\n", english.Count(n, "email"), c.pageURL)
 				reportedCount = n
 			}
 			_, others := mailWorkers(ctx, e)

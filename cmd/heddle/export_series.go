@@ -9,8 +9,8 @@ import (
 	"connectrpc.com/connect"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
-	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	"github.com/heddle-io/heddle/internal/campaign/report"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // exportSeries prints a line for each row and entry of a series, and then their sums.
@@ -44,7 +44,7 @@ func (p *program) exportSeries(ctx context.Context, e *dial.Engine, name string,
 		return err
 	}
 	p.sayf("%s: the report covers %s; it omits rows that were too old to start, "+
-		"and rows whose runs were deleted or removed by retention", name, workfile.Count(len(ids), "row"))
+		"and rows whose runs were deleted or removed by retention", name, english.Count(len(ids), "row"))
 	for _, sum := range sums {
 		for _, line := range append([]string{sumText(sum)}, failureLines(sum, "  ")...) {
 			p.sayf("%s", line)

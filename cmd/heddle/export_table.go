@@ -12,6 +12,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	"github.com/heddle-io/heddle/internal/campaign/report"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // ownColumns are Heddle's columns in the export of a run or a series. They follow those of the lists.
@@ -114,7 +115,7 @@ func isRegularFile(w io.Writer) bool {
 func (w *exportWriter) write(cells []string) error {
 	w.written++
 	if w.progress != nil && w.written%rowsPerProgress == 0 {
-		w.progress.Show(howMany(w.written, "row") + " exported")
+		w.progress.Show(english.Count(w.written, "row") + " exported")
 	}
 	if w.isJSON {
 		return writeJSONLine(w.out, w.columns, cells)

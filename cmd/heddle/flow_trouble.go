@@ -10,6 +10,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // jobOrRun is a job or a workflow. Only a flow can be stuck or have a mark.
@@ -55,10 +56,10 @@ func troubledFlowsText(w *heddlev1.Workflow) string {
 	}
 	var parts []string
 	if stuck > 0 {
-		parts = append(parts, howMany(int64(stuck), "stuck flow"))
+		parts = append(parts, english.Count(stuck, "stuck flow"))
 	}
 	if marked > 0 {
-		parts = append(parts, howMany(int64(marked), "flow")+" not undone")
+		parts = append(parts, english.Count(marked, "flow")+" not undone")
 	}
 	return strings.Join(parts, ", ")
 }

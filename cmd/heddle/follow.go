@@ -15,6 +15,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // The pause between two polls doubles each time, within these bounds.
@@ -119,7 +120,7 @@ func (p *program) progressText(ctx context.Context, e *dial.Engine, s snapshot) 
 		return strings.TrimSpace(fmt.Sprintf("%s is %s  %s", title, shownState(s.state), p.reportedProgress(ctx, e, s.node.workflow, s.node.number)))
 	}
 	ended := c.GetSucceeded() + c.GetFailed() + c.GetCancelled() + c.GetSkipped()
-	text := fmt.Sprintf("%s: %s of %s finished (%d%%)", title, when.Number(ended), when.Number(c.GetTotal()), 100*ended/max(c.GetTotal(), 1))
+	text := fmt.Sprintf("%s: %s of %s finished (%d%%)", title, english.Number(ended), english.Number(c.GetTotal()), 100*ended/max(c.GetTotal(), 1))
 	for _, part := range []string{countUnlessZero(c.GetFailed(), "failed"), countUnlessZero(c.GetRunning(), "running"), countUnlessZero(c.GetRetryable(), "waiting to retry")} {
 		if part != "" {
 			text += ", " + part

@@ -12,6 +12,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // readForecast returns the forecast for a batch, or for the workflow if batch is 0. It is nil after any error.
@@ -45,7 +46,7 @@ func postponedText(f *heddlev1.BatchServiceForecastResponse) string {
 	for _, group := range f.GetWaiting() {
 		for _, reason := range group.GetReasons() {
 			if reason.GetCode() == "time" && hasSideEffects(group.GetKind()) {
-				texts = append(texts, fmt.Sprintf("%s of the kind %s (for example, %s)", howMany(group.GetJobs(), "job"), group.GetKind(), reason.GetText()))
+				texts = append(texts, fmt.Sprintf("%s of the kind %s (for example, %s)", english.Count(group.GetJobs(), "job"), group.GetKind(), reason.GetText()))
 			}
 		}
 	}
@@ -60,7 +61,7 @@ func (p *program) printHolds(f *heddlev1.BatchServiceForecastResponse) error {
 		if h.GetLeast() != nil {
 			least = when.Span(h.GetLeast().AsDuration())
 		}
-		g.Rows = append(g.Rows, []string{h.GetResource(), when.Number(h.GetJobs()), least, h.GetText()})
+		g.Rows = append(g.Rows, []string{h.GetResource(), english.Number(h.GetJobs()), least, h.GetText()})
 	}
 	return p.printBelow(g)
 }

@@ -13,26 +13,19 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 func decimal[N int32 | int64](n N) string { return strconv.FormatInt(int64(n), 10) }
 
-func numberText(n int) string { return when.Number(int64(n)) }
+func numberText(n int) string { return english.Number(n) }
 
 // atLeast formats a count, with a plus if it was cut short.
 func atLeast(n int64, more bool) string {
 	if more {
-		return when.Number(n) + "+"
+		return english.Number(n) + "+"
 	}
-	return when.Number(n)
-}
-
-// howMany returns a number with its noun, such as "1,204 jobs".
-func howMany(n int64, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return when.Number(n) + " " + noun + "s"
+	return english.Number(n)
 }
 
 // countUnlessZero returns a text such as "3 unread". It is empty for zero.
@@ -40,7 +33,7 @@ func countUnlessZero[N int32 | int64](n N, what string) string {
 	if n == 0 {
 		return ""
 	}
-	return when.Number(int64(n)) + " " + what
+	return english.Number(n) + " " + what
 }
 
 // countsText returns a total with the number in each state, such as "5: 1 failed, 4 succeeded".
@@ -54,13 +47,13 @@ func countsText(c *heddlev1.Counts) string {
 		{c.GetScheduled() + c.GetBlocked(), waitingWord}, {c.GetSucceeded(), "succeeded"}, {c.GetCancelled(), "cancelled"}, {c.GetSkipped(), "skipped"},
 	} {
 		if s.n > 0 {
-			parts = append(parts, when.Number(s.n)+" "+s.name)
+			parts = append(parts, english.Number(s.n)+" "+s.name)
 		}
 	}
 	if len(parts) == 0 {
-		return when.Number(c.GetTotal())
+		return english.Number(c.GetTotal())
 	}
-	return when.Number(c.GetTotal()) + ": " + strings.Join(parts, ", ")
+	return english.Number(c.GetTotal()) + ": " + strings.Join(parts, ", ")
 }
 
 func yesOrEmpty(b bool) string {

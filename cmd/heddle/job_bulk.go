@@ -20,6 +20,7 @@ import (
 	"github.com/heddle-io/heddle/internal/campaign/series"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/header"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // change is one run of a command that changes work, which is named by ids or by search words.
@@ -155,7 +156,7 @@ func (c *change) run(ctx context.Context, args []string) error {
 			return err
 		}
 		if count.GetSpared() > 0 {
-			c.p.say("cleanup or compensation work that is not cancelled: " + howMany(count.GetSpared(), "job") + "; to cancel that too, add --force, which skips the undo functions of flows")
+			c.p.say("cleanup or compensation work that is not cancelled: " + english.Count(count.GetSpared(), "job") + "; to cancel that too, add --force, which skips the undo functions of flows")
 		}
 		if c.action != heddlev1.Action_ACTION_DELETE || pl.usesOperations { // for ids, its warnings say the same
 			const isPreview = true
@@ -340,19 +341,19 @@ func (c *change) selectionFor(f *heddlev1.JobFilter) *heddlev1.Selection {
 }
 
 func (c *change) amountText(count *heddlev1.OperationServiceCountResponse) string {
-	text := howMany(count.GetJobs(), cmp.Or(c.noun, "job"))
+	text := english.Count(count.GetJobs(), cmp.Or(c.noun, "job"))
 	if count.GetMore() {
 		text = "at least " + text
 	}
 	if c.action == heddlev1.Action_ACTION_DELETE && count.GetWorkflows() > 0 {
-		text += " (" + howMany(count.GetWorkflows(), "whole workflow") + ")"
+		text += " (" + english.Count(count.GetWorkflows(), "whole workflow") + ")"
 	}
 	if count.GetTaggedWorkflows() > 0 {
 		text += ", including "
 		if !c.removesWork() || c.isNarrowed() {
 			text += "jobs in "
 		}
-		text += howMany(count.GetTaggedWorkflows(), "workflow") + " with that " + c.termOfWorkflows()
+		text += english.Count(count.GetTaggedWorkflows(), "workflow") + " with that " + c.termOfWorkflows()
 	}
 	return text
 }

@@ -8,9 +8,9 @@ import (
 
 	"connectrpc.com/connect"
 
-	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // runOperations starts an operation for each selection in turn, waits for it, and prints the result.
@@ -61,7 +61,7 @@ func (c *change) awaitOperation(ctx context.Context, op *heddlev1.Operation) (*h
 	defer line.Clear()
 	var o outage
 	for wait := minPollInterval; op.GetFinishedAt() == nil; wait = min(2*wait, maxPollInterval) {
-		text := fmt.Sprintf("%s of %s jobs", when.Number(op.GetDone()), atLeast(op.GetTotal(), op.GetMore()))
+		text := fmt.Sprintf("%s of %s jobs", english.Number(op.GetDone()), atLeast(op.GetTotal(), op.GetMore()))
 		if op.GetTrying() {
 			text += "; waiting for the first jobs to finish"
 		}
@@ -95,12 +95,12 @@ func (c *change) reportOperations(all []*heddlev1.Operation, missingDespite []st
 		passedOver = passedOver + op.GetPassedOver()
 		skipped = append(skipped, op.GetSkipped()...)
 		if op.GetFailed() > 0 {
-			faults = append(faults, fmt.Errorf("%s could not be %s; the first error: %s", howMany(op.GetFailed(), "job"), c.pastTense, op.GetError()))
+			faults = append(faults, fmt.Errorf("%s could not be %s; the first error: %s", english.Count(op.GetFailed(), "job"), c.pastTense, op.GetError()))
 		}
 		if op.GetStopRequested() && op.GetStoppedBy() == "" && op.GetError() != "" {
 			faults = append(faults, errors.New(op.GetError()))
 		} else if op.GetStopRequested() {
-			faults = append(faults, fmt.Errorf("%s stopped the operation after %s of %s jobs", op.GetStoppedBy(), when.Number(op.GetDone()), atLeast(op.GetTotal(), op.GetMore())))
+			faults = append(faults, fmt.Errorf("%s stopped the operation after %s of %s jobs", op.GetStoppedBy(), english.Number(op.GetDone()), atLeast(op.GetTotal(), op.GetMore())))
 		}
 	}
 	switch refusal := c.refusalOfRuns(all, missingDespite); {
@@ -112,9 +112,9 @@ func (c *change) reportOperations(all []*heddlev1.Operation, missingDespite []st
 	case c.fromCall != "" || c.signal != "" || c.action == heddlev1.Action_ACTION_DISMISS || c.action == heddlev1.Action_ACTION_RERUN:
 		faults = append(faults, errors.New("nothing was changed"))
 	}
-	text := c.pastTense + " " + howMany(changed, cmp.Or(c.noun, "job"))
+	text := c.pastTense + " " + english.Count(changed, cmp.Or(c.noun, "job"))
 	if passedOver > 0 {
-		text += "; it did not apply to " + when.Number(passedOver)
+		text += "; it did not apply to " + english.Number(passedOver)
 		if c.action == heddlev1.Action_ACTION_CANCEL && !c.force {
 			text += " (jobs that were already cancelled, or that do cleanup or compensation; to cancel cleanup and compensation too, add --force)"
 		}

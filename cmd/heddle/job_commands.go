@@ -18,6 +18,7 @@ import (
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/builtin"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // describeResponse adapts the results of a call to change.sendRequest. The returned function takes the sentence for a
@@ -189,7 +190,7 @@ func (p *program) deleteCommand() *cobra.Command {
 		n, err := c.count(ctx, pl)
 		if marks := n.GetOpenMarks(); marks > 0 {
 			pl.warnings = append(pl.warnings, fmt.Sprintf("this deletes %s whose compensation may be incomplete; to list such flows: %s",
-				howMany(marks, "flow"), p.commandLine("list", "problem:mark")))
+				english.Count(marks, "flow"), p.commandLine("list", "problem:mark")))
 		}
 		return err
 	}
@@ -199,7 +200,7 @@ func (p *program) deleteCommand() *cobra.Command {
 	c.sendRequest = func(ctx context.Context, _ snapshot, command *heddlev1.PlannedCommand) (proto.Message, string, error) {
 		res, err := c.e.Workflows.Delete(ctx, connect.NewRequest(command.GetDelete()))
 		if err == nil && res.Msg.GetRuns() > 1 {
-			return res.Msg, "deleted " + howMany(int64(res.Msg.GetRuns()), "run"), nil
+			return res.Msg, "deleted " + english.Count(res.Msg.GetRuns(), "run"), nil
 		}
 		return describeResponse(res, err)("deleted")
 	}

@@ -13,6 +13,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/header"
 	"github.com/heddle-io/heddle/internal/rules/conflict"
+	"github.com/heddle-io/heddle/internal/text/english"
 	"github.com/heddle-io/heddle/internal/text/shell"
 )
 
@@ -97,7 +98,7 @@ func (c *change) refusalOfRuns(all []*heddlev1.Operation, missing []string) erro
 	}
 	for _, reason := range reasons {
 		ids := byReason[reason]
-		c.p.sayf("refused %s: %s", howMany(int64(len(ids)), "run"), reason)
+		c.p.sayf("refused %s: %s", english.Count(len(ids), "run"), reason)
 		for _, id := range ids {
 			c.p.say("  " + id)
 		}
@@ -114,7 +115,7 @@ func (c *change) refusedRunsError(runs int64, missing []string) error {
 	case runs == 0:
 		return nil
 	case len(missing) == 0:
-		return fmt.Errorf("%s could not be repaired", howMany(runs, "run"))
+		return fmt.Errorf("%s could not be repaired", english.Count(runs, "run"))
 	}
-	return fmt.Errorf("%s could not be repaired; to proceed despite the work that has started after the failures: %s", howMany(runs, "run"), c.commandDespite(c.words, missing))
+	return fmt.Errorf("%s could not be repaired; to proceed despite the work that has started after the failures: %s", english.Count(runs, "run"), c.commandDespite(c.words, missing))
 }

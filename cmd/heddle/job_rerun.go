@@ -16,6 +16,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/search"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/builtin"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // rerunChange is one run of heddle rerun. It shares the flags for arguments and for waiting with heddle retry.
@@ -140,7 +141,7 @@ func (r *rerunChange) reviewSearch(ctx context.Context, pl *changePlan) error {
 		return nil
 	}))
 	if errors.Is(err, errSearchLimit) {
-		r.p.say(fmt.Sprintf("only %s of the first matching jobs were checked for warnings about their files and schedules", howMany(int64(len(isSeen)), "run")))
+		r.p.say(fmt.Sprintf("only %s of the first matching jobs were checked for warnings about their files and schedules", english.Count(len(isSeen), "run")))
 	} else if err != nil {
 		return err
 	}
@@ -209,7 +210,7 @@ func (r *rerunChange) reviewRuns(ctx context.Context, pl *changePlan) error {
 		if len(times) > 1 {
 			span += " to " + r.p.timeText(times[len(times)-1])
 		}
-		pl.warnings = append(pl.warnings, fmt.Sprintf("this affects %s of the schedule %s, for %s", howMany(int64(len(times)), "run"), schedule, span))
+		pl.warnings = append(pl.warnings, fmt.Sprintf("this affects %s of the schedule %s, for %s", english.Count(len(times), "run"), schedule, span))
 	}
 	return nil
 }
@@ -234,9 +235,9 @@ func (r *rerunChange) send(ctx context.Context, _ snapshot, command *heddlev1.Pl
 	if err != nil {
 		return nil, "", err
 	}
-	text := "running " + howMany(int64(res.Msg.GetJobs()), "job") + " again"
+	text := "running " + english.Count(res.Msg.GetJobs(), "job") + " again"
 	if others := len(command.GetRerun().GetOtherNodes()); others > 0 {
-		text = "with " + howMany(int64(others), "other node") + " of its run, " + text
+		text = "with " + english.Count(others, "other node") + " of its run, " + text
 	}
 	return res.Msg, text, nil
 }

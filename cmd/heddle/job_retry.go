@@ -14,6 +14,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/errcode"
 	"github.com/heddle-io/heddle/internal/protocol/errtext"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 var failedOrCancelled = []heddlev1.State{heddlev1.State_STATE_FAILED, heddlev1.State_STATE_CANCELLED}
@@ -164,7 +165,7 @@ func (c *change) retriedText(s snapshot, jobs int32) string {
 	case jobs == 0:
 		return "retried; no job runs again"
 	}
-	return "retried " + howMany(int64(jobs), "job")
+	return "retried " + english.Count(jobs, "job")
 }
 
 // checkTargets rejects the flags that do not fit the selected work.

@@ -16,6 +16,7 @@ import (
 	"github.com/heddle-io/heddle/internal/campaign/rows"
 	"github.com/heddle-io/heddle/internal/campaign/series"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 	"github.com/heddle-io/heddle/internal/text/shell"
 )
 
@@ -166,7 +167,7 @@ func (r *retryChange) unsubscribeWarnings(ctx context.Context, id string, retrie
 	})
 	if excepted.count > 0 {
 		warnings = []string{
-			fmt.Sprintf("warning: the suppression list (`except`) now names %s %s, but the run has no recheck, so a %s does not exclude them", workfile.Count(excepted.count, "row"), excepted.names(), r.verb),
+			fmt.Sprintf("warning: the suppression list (`except`) now names %s %s, but the run has no recheck, so a %s does not exclude them", english.Count(excepted.count, "row"), excepted.names(), r.verb),
 			"  to exclude them, first use: " + r.p.commandLine("leave-out", r.p.shortID(run.ID), "ADDRESS"),
 		}
 	}

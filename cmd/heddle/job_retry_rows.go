@@ -9,9 +9,9 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	"github.com/heddle-io/heddle/internal/campaign/rows"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // omitsByDefault reports whether the engine omits the dangerous jobs that the retry does not name. A downstream row is
@@ -82,7 +82,7 @@ func (r *retryChange) reviewCancelledRows(ctx context.Context, pl *changePlan) e
 	if err != nil || group.count == 0 {
 		return err
 	}
-	amount := workfile.Count(group.count, "cancelled row") + " " + group.names()
+	amount := english.Count(group.count, "cancelled row") + " " + group.names()
 	if more {
 		amount = "at least " + amount
 	}
@@ -134,7 +134,7 @@ func (r *retryChange) warnOfSkippedWork(ctx context.Context, pl *changePlan) err
 	}
 	if group.count > 0 {
 		r.p.say(fmt.Sprintf("warning: this retry does not send %s %s. However, it starts the downstream jobs that those rows were blocking, so more jobs may run than this command reports",
-			workfile.Count(group.count, "excluded row"), group.names()))
+			english.Count(group.count, "excluded row"), group.names()))
 	}
 	return nil
 }

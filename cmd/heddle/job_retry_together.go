@@ -11,8 +11,8 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // A retry sends all selected jobs of a run in one request or one operation. Otherwise, a batch could finish between
@@ -55,7 +55,7 @@ func (r *retryChange) mergeRequests(pl *changePlan) {
 func (r *retryChange) warnIfSplit(pl *changePlan, run string, jobs, limit int) {
 	if jobs > limit {
 		pl.warnings = append(pl.warnings, fmt.Sprintf("warning: the IDs select more than %s jobs of %s, so the retry is split, and a batch may finish in between; "+
-			"to avoid that, pass only the ID of the run or of one batch", when.Number(int64(limit)), r.p.shortID(run)))
+			"to avoid that, pass only the ID of the run or of one batch", english.Number(limit), r.p.shortID(run)))
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // These limits apply to the searches for warnings. A search that reaches one must say so. Tests shrink them.
@@ -41,7 +42,7 @@ func (p *program) eachJobOf(ctx context.Context, e *dial.Engine, f *heddlev1.Job
 		if err != nil || req.GetPageToken() == "" {
 			return err
 		}
-		line.Show(fmt.Sprintf("looking for %s: %s read", wanted, howMany(read, "job")))
+		line.Show(fmt.Sprintf("looking for %s: %s read", wanted, english.Count(read, "job")))
 	}
 }
 

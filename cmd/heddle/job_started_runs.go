@@ -10,6 +10,7 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // maxStartedRunsDescribed is how many started runs get a line of their own.
@@ -68,7 +69,7 @@ func (c *change) sayStartedRuns(ctx context.Context, pl *changePlan) error {
 		}
 	}
 	if len(runs) > 0 {
-		c.p.say(fmt.Sprintf("the command does not affect %s started by the selected work:", howMany(int64(len(runs)), "run")))
+		c.p.say(fmt.Sprintf("the command does not affect %s started by the selected work:", english.Count(len(runs), "run")))
 		c.p.say(mapped(runs[:min(len(runs), maxStartedRunsDescribed)], describeStartedRun)...)
 		c.sayHowToInclude(runs)
 	}
@@ -131,5 +132,5 @@ func (c *change) leftBehindError(jobs int64) error {
 	if c.action != heddlev1.Action_ACTION_DELETE || jobs == 0 {
 		return nil
 	}
-	return fmt.Errorf("the deletion is incomplete: the runs named above keep %s", howMany(jobs, "matching job"))
+	return fmt.Errorf("the deletion is incomplete: the runs named above keep %s", english.Count(jobs, "matching job"))
 }

@@ -11,8 +11,8 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
-	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 func (p *program) kindCommand() *cobra.Command {
@@ -51,7 +51,7 @@ func (p *program) kindListCommand() *cobra.Command {
 				if k.GetSlower() > 0 {
 					slower = fmt.Sprintf("%.1f times", k.GetSlower())
 				}
-				return []string{k.GetKind(), when.Number(attempts(k)), when.Number(failed(k)), preciseSpan(now.GetWaitP50()), preciseSpan(now.GetRunP50()), preciseSpan(now.GetRunP95()), slower}
+				return []string{k.GetKind(), english.Number(attempts(k)), english.Number(failed(k)), preciseSpan(now.GetWaitP50()), preciseSpan(now.GetRunP50()), preciseSpan(now.GetRunP95()), slower}
 			},
 			csvColumns: "kind,attempts,failed,wait_p50_ms,wait_p95_ms,run_p50_ms,run_p95_ms,slower",
 			csvRow: func(k *heddlev1.KindStats) []string {

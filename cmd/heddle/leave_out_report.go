@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
-	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	"github.com/heddle-io/heddle/internal/campaign/report"
 	"github.com/heddle-io/heddle/internal/campaign/rows"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // maxAddressesShown is how many of the addresses that have matched nobody are printed.
@@ -87,7 +87,7 @@ func (l *leaveOutCall) printLines(runsSearched int) error {
 	}
 	if l.all {
 		lines = append(lines, fmt.Sprintf("searched %s with unsent emails; to keep later runs and --add-rows from emailing these addresses, "+
-			"also add them to the suppression list (`except`)", workfile.Count(runsSearched, "run")))
+			"also add them to the suppression list (`except`)", english.Count(runsSearched, "run")))
 	}
 	if l.dryRun {
 		lines = append(lines, "nothing was changed")

@@ -17,6 +17,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/rules/resource"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 func (p *program) limitCommand() *cobra.Command {
@@ -132,14 +133,14 @@ func (p *program) printLimits(res *heddlev1.LimitServiceListResponse) error {
 		full := ""
 		if countsJobs(l) {
 			u := use[l.GetMatch()]
-			running = when.Number(u.GetRunning())
-			waiting = when.Number(u.GetWaitingJobs())
+			running = english.Number(u.GetRunning())
+			waiting = english.Number(u.GetWaitingJobs())
 			if u.GetMoreWaiting() {
 				waiting += "+"
 			}
 			switch n := u.GetFull(); {
 			case n > 0 && strings.HasSuffix(l.GetMatch(), "*"):
-				full = when.Number(n) + " of them"
+				full = english.Number(n) + " of them"
 			case n > 0:
 				full = "yes"
 			}

@@ -17,6 +17,7 @@ import (
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/builtin"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 var listByChoices = []string{"workflow", "batch", "kind", "queue", "error", "state", "call"}
@@ -245,7 +246,7 @@ func (p *program) listGroups(ctx context.Context, e *dial.Engine, f *heddlev1.Jo
 			if exampleError == key {
 				exampleError = ""
 			}
-			return []string{when.Number(g.GetJobs()), key, p.shortID(g.GetExample()), flow.ShownError(exampleError)}
+			return []string{english.Number(g.GetJobs()), key, p.shortID(g.GetExample()), flow.ShownError(exampleError)}
 		},
 		csvColumns: by + ",jobs,example",
 		csvRow:     func(g *heddlev1.JobGroup) []string { return []string{g.GetKey(), decimal(g.GetJobs()), g.GetExample()} },

@@ -14,8 +14,8 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
-	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 const (
@@ -128,7 +128,7 @@ func (l *logPrinter) printLine(line *heddlev1.LogLine) error {
 		}
 	}
 	if dropped := line.GetNumber() - l.lastNumberByLease[line.GetLease()] - 1; dropped > 0 {
-		fmt.Fprintf(l.p.stderr, "%s lines were not kept\n", when.Number(dropped))
+		fmt.Fprintf(l.p.stderr, "%s lines were not kept\n", english.Number(dropped))
 	}
 	l.hasPrinted = true
 	l.lastLease = line.GetLease()
@@ -203,9 +203,9 @@ func (p *program) reportedProgress(ctx context.Context, e *dial.Engine, workflow
 		return ""
 	}
 	progress := res.Msg.GetProgress()
-	text := when.Number(progress.GetDone())
+	text := english.Number(progress.GetDone())
 	if progress.GetTotal() > 0 {
-		text += " of " + when.Number(progress.GetTotal())
+		text += " of " + english.Number(progress.GetTotal())
 	}
 	return strings.TrimSpace(text + " " + progress.GetNote())
 }

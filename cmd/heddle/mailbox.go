@@ -10,6 +10,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 func (p *program) mailboxCommand() *cobra.Command {
@@ -57,7 +58,7 @@ func (p *program) mailboxGrid(f *heddlev1.FlowServiceGetResponse) output.Grid {
 			fillNote = "filling up"
 		}
 		grid.Rows = append(grid.Rows, []string{
-			s.GetSignal(), when.Number(int64(s.GetMessages())), when.Number(s.GetBytes()), when.Show(s.GetOldest().AsTime(), p.now), fillNote,
+			s.GetSignal(), english.Number(s.GetMessages()), english.Number(s.GetBytes()), when.Show(s.GetOldest().AsTime(), p.now), fillNote,
 		})
 	}
 	return grid
@@ -189,5 +190,5 @@ func messageCountText(n int32) string {
 	if n == 1 {
 		return "1 message"
 	}
-	return when.Number(int64(n)) + " messages"
+	return english.Number(n) + " messages"
 }

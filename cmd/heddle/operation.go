@@ -11,8 +11,8 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
-	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 	"github.com/heddle-io/heddle/internal/text/shell"
 )
 
@@ -59,7 +59,7 @@ const maxSkippedFlows = 10_000
 
 // skippedFlowsText counts the flows that were skipped, and says if the list may be incomplete.
 func skippedFlowsText(skipped []string) string {
-	text := howMany(int64(len(skipped)), "flow")
+	text := english.Count(len(skipped), "flow")
 	if len(skipped) >= maxSkippedFlows {
 		text += " or more (the engine records no further IDs)"
 	}
@@ -98,7 +98,7 @@ func (p *program) operationListCommand() *cobra.Command {
 				if to := op.GetMove(); to != nil {
 					verb += " to " + destinationText(to)
 				}
-				changed := when.Number(op.GetChanged()) + " of " + atLeast(op.GetTotal(), op.GetMore())
+				changed := english.Number(op.GetChanged()) + " of " + atLeast(op.GetTotal(), op.GetMore())
 				return []string{short(op.GetId()), verb, state, changed, p.agoText(op.GetCreatedAt()), op.GetAuthor(), op.GetNote()}
 			},
 			csvColumns: "id,action,state,total,done,changed,failed,started,ended,by,note,error,queue,priority",

@@ -8,6 +8,7 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 	"github.com/heddle-io/heddle/internal/text/shell"
 )
 
@@ -51,7 +52,7 @@ func (p *program) uncheckedRunsText(runs *heddlev1.Count) string {
 	if runs == nil {
 		return ""
 	}
-	amount := howMany(runs.GetN(), "repaired run")
+	amount := english.Count(runs.GetN(), "repaired run")
 	if runs.GetMore() {
 		amount = "earlier repaired runs"
 	}

@@ -11,8 +11,8 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
-	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 func (p *program) queueCommand() *cobra.Command {
@@ -54,7 +54,7 @@ func (p *program) queueListCommand() *cobra.Command {
 			id: (*heddlev1.Queue).GetName, emptyText: "no queue has had a job yet",
 			columns: []output.Column{{Title: "queue"}, {Title: "waiting"}, {Title: "running"}, {Title: "per second"}, {Title: "oldest"}, {Title: "paused"}},
 			tableRow: func(q *heddlev1.Queue) []string {
-				return []string{q.GetName(), atLeast(q.GetAvailable(), q.GetMore()), when.Number(q.GetRunning()), rate(q), p.agoText(q.GetOldest()), yesOrEmpty(q.GetPaused())}
+				return []string{q.GetName(), atLeast(q.GetAvailable(), q.GetMore()), english.Number(q.GetRunning()), rate(q), p.agoText(q.GetOldest()), yesOrEmpty(q.GetPaused())}
 			},
 			csvColumns: "queue,waiting,more,running,rate,oldest,paused",
 			csvRow: func(q *heddlev1.Queue) []string {

@@ -12,6 +12,7 @@ import (
 	"github.com/heddle-io/heddle/internal/campaign/report"
 	"github.com/heddle-io/heddle/internal/campaign/rows"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // fileDiff is how the files differ from the run that holds their key.
@@ -134,7 +135,7 @@ func (l *listDiff) compareRow(ctx context.Context, run *report.Run, line report.
 func (l *listDiff) droppable() (lines []string) {
 	for _, reason := range dropReasons {
 		if g := l.groups[reason[0]]; g != nil {
-			lines = append(lines, fmt.Sprintf("%s %s %s", workfile.Count(g.count, "unsent row"), reason[1], g.names()))
+			lines = append(lines, fmt.Sprintf("%s %s %s", english.Count(g.count, "unsent row"), reason[1], g.names()))
 		}
 	}
 	return lines
@@ -240,19 +241,19 @@ func (c *fileDiff) describeRows(e *workfile.Entry, l *listDiff) {
 		if e.Each.ID == "" {
 			noun = "new row"
 		}
-		say("%s has %s %s; use --add-rows to add them to the run", file, workfile.Count(g.count, noun), g.names())
+		say("%s has %s %s; use --add-rows to add them to the run", file, english.Count(g.count, noun), g.names())
 	}
 	for _, line := range l.droppable() {
 		say("%s; the run keeps them, unless you use --drop-rows", line)
 	}
 	if l.alreadySent > 0 {
-		say("the files no longer select %s that the run has already processed", workfile.Count(l.alreadySent, "row"))
+		say("the files no longer select %s that the run has already processed", english.Count(l.alreadySent, "row"))
 	}
 	if g := l.groups[rows.Bad]; g != nil {
-		say("%s now has %s %s; the run keeps the old values", file, workfile.Count(g.count, "bad row"), g.names())
+		say("%s now has %s %s; the run keeps the old values", file, english.Count(g.count, "bad row"), g.names())
 	}
 	if g := l.changed; g.count > 0 {
-		say("%s has %s %s; the run keeps the old values and attachments", file, workfile.Count(g.count, "changed row"), g.names())
+		say("%s has %s %s; the run keeps the old values and attachments", file, english.Count(g.count, "changed row"), g.names())
 	}
 	if len(l.NewColumns) > 0 {
 		say("%s has columns that the run does not have: %s", file, strings.Join(l.NewColumns, ", "))

@@ -18,6 +18,7 @@ import (
 	"github.com/heddle-io/heddle/internal/concurrency/pace"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/builtin"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // This file has what "heddle run --replace" does to a run that has begun and is paused: it replaces the templates.
@@ -73,7 +74,7 @@ func (b *badRows) err() error {
 		return nil
 	}
 	return fmt.Errorf("the new template does not work for %s; correct it, or exclude those rows with heddle leave-out\n%s",
-		workfile.Count(b.count, "unsent row"), strings.Join(b.first, "\n"))
+		english.Count(b.count, "unsent row"), strings.Join(b.first, "\n"))
 }
 
 // isUnsent reports whether a row may still be sent, if only after a retry.
@@ -125,7 +126,7 @@ func (r *fileRun) correctLists(ctx context.Context, run *report.Run, submitted .
 		return err
 	}
 	for _, c := range all {
-		r.sayf("%s%s: %s the template of %s", r.enginePrefix(), path.Dir(c.after), r.replacedWord(), workfile.Count(c.unsent, "unsent row"))
+		r.sayf("%s%s: %s the template of %s", r.enginePrefix(), path.Dir(c.after), r.replacedWord(), english.Count(c.unsent, "unsent row"))
 	}
 	if len(all) == 0 {
 		r.sayf("the unsent rows already use the current templates")

@@ -11,6 +11,7 @@ import (
 	"github.com/heddle-io/heddle/internal/campaign/report"
 	"github.com/heddle-io/heddle/internal/campaign/rows"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 func (l *listDiff) count() (n int) {
@@ -30,9 +31,9 @@ func (l *listDiff) reasonToAsk() string {
 	file := l.entry.Rows.File
 	switch {
 	case 2*n > l.rowCount && n > 1, n == l.rowCount && n > 0:
-		return fmt.Sprintf("this would drop %s of the run's %s", numberText(n), workfile.Count(l.rowCount, "row"))
+		return fmt.Sprintf("this would drop %s of the run's %s", numberText(n), english.Count(l.rowCount, "row"))
 	case missing > maxGoneWithoutAsking && 10*missing > l.rowCount:
-		return fmt.Sprintf("%s lacks %s of the run's %s, so the file may have been truncated", file, numberText(missing), workfile.Count(l.rowCount, "row"))
+		return fmt.Sprintf("%s lacks %s of the run's %s, so the file may have been truncated", file, numberText(missing), english.Count(l.rowCount, "row"))
 	case missing > 0 && l.entry.Rows.LeftOut[rows.Bad] > l.badBefore:
 		return file + " has new invalid rows, so a malformed row could be mistaken for a row that you removed"
 	}
@@ -160,14 +161,14 @@ func (r *fileRun) confirmDrop(d *listDiff) error {
 		if hasNew {
 			return usageErrorf("the rows of %s have no `id` key, and %s has new or changed rows. Without IDs, "+
 				"Heddle cannot tell whether you removed or edited %s %s; no row was dropped\nto exclude recipients by address instead: heddle leave-out RUN ADDRESS",
-				path, d.entry.Rows.File, workfile.Count(g.count, "row"), g.names())
+				path, d.entry.Rows.File, english.Count(g.count, "row"), g.names())
 		}
 	}
 	for _, line := range d.droppable() {
 		r.sayf("%s: %s", path, line)
 	}
 	if g := d.groups[rows.Bad]; g != nil {
-		r.sayf("warning: %s: the run keeps the old values of %s that would now be invalid %s", path, workfile.Count(g.count, "row"), g.names())
+		r.sayf("warning: %s: the run keeps the old values of %s that would now be invalid %s", path, english.Count(g.count, "row"), g.names())
 	}
 	reasonToAsk := d.reasonToAsk()
 	switch {
@@ -177,7 +178,7 @@ func (r *fileRun) confirmDrop(d *listDiff) error {
 		r.sayf("warning: %s: %s; without --dry-run, the command asks for confirmation", path, reasonToAsk)
 		return nil
 	}
-	return r.confirm(r.yes, "%s: %s. Permanently exclude %s?", path, reasonToAsk, workfile.Count(d.count(), "row"))
+	return r.confirm(r.yes, "%s: %s. Permanently exclude %s?", path, reasonToAsk, english.Count(d.count(), "row"))
 }
 
 func (r *fileRun) dropFromList(ctx context.Context, run *report.Run, d *listDiff) error {
@@ -199,9 +200,9 @@ func (r *fileRun) dropFromList(ctx context.Context, run *report.Run, d *listDiff
 			dropped -= len(res.GetSucceeded()) + len(res.GetRunning())
 		}
 	}
-	line := fmt.Sprintf("%s%s: %s %s", r.enginePrefix(), d.entry.Path(), verb, workfile.Count(dropped, "row"))
+	line := fmt.Sprintf("%s%s: %s %s", r.enginePrefix(), d.entry.Path(), verb, english.Count(dropped, "row"))
 	if running > 0 {
-		line += "; " + howMany(int64(running), "other email") + " already being sent may still arrive"
+		line += "; " + english.Count(running, "other email") + " already being sent may still arrive"
 	}
 	if d.alreadySent > 0 {
 		line += "; already sent: " + numberText(d.alreadySent)

@@ -12,10 +12,10 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
-	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	"github.com/heddle-io/heddle/internal/campaign/report"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // errHeld stops followRun when the run cannot continue without a person.
@@ -165,11 +165,11 @@ func sumText(s *report.Sum) string {
 	var terms []string
 	for _, status := range report.Statuses {
 		if n := s.Statuses[status]; n > 0 || status != report.Dismissed {
-			terms = append(terms, when.Number(int64(n))+" "+status)
+			terms = append(terms, english.Number(n)+" "+status)
 		}
 	}
 	if n := s.Missing(); n != 0 {
-		terms = append(terms, when.Number(int64(n))+" no longer in the engine")
+		terms = append(terms, english.Number(n)+" no longer in the engine")
 	}
-	return fmt.Sprintf("%s: %s read = %s", s.Name, workfile.Count(s.Read, "row"), strings.Join(terms, " + "))
+	return fmt.Sprintf("%s: %s read = %s", s.Name, english.Count(s.Read, "row"), strings.Join(terms, " + "))
 }

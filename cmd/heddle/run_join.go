@@ -13,6 +13,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	"github.com/heddle-io/heddle/internal/campaign/report"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // findKeyHolder returns the id of the run that holds the file's key, if there is one.
@@ -260,7 +261,7 @@ func (r *fileRun) appendRows(ctx context.Context, run *report.Run, newcomers *wo
 		return err
 	})
 	if added > 0 {
-		r.sayf("%s%s: added %s", r.enginePrefix(), e.Name, workfile.Count(added, "row"))
+		r.sayf("%s%s: added %s", r.enginePrefix(), e.Name, english.Count(added, "row"))
 	}
 	return err
 }

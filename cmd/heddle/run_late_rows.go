@@ -7,6 +7,7 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	"github.com/heddle-io/heddle/internal/campaign/report"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // seriesAdvice is for somebody who adds rows to a run of several letters.
@@ -29,7 +30,7 @@ func (r *fileRun) checkForLateRows(ctx context.Context, run *report.Run, known m
 				r.sayf("warning: %s: cannot tell whether its list has new rows: %v", e.Path(), err)
 			} else if late := e.Rows.Jobs; late > 0 {
 				faults = append(faults, fmt.Errorf("%s: %s has %s that will not be sent, because --add-rows does not apply to a nested workflow file that the run has already read",
-					e.Path(), e.Rows.File, workfile.Count(late, "new row")))
+					e.Path(), e.Rows.File, english.Count(late, "new row")))
 			}
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // sampleJob is a finished job, as --dry-run shows it and --try sends it.
@@ -141,7 +142,7 @@ func (r *fileRun) entryText(e *workfile.Entry) string {
 	if e.Each == nil {
 		return e.Kind
 	}
-	text := e.Kind + " for " + workfile.Count(e.Rows.Jobs, "row")
+	text := e.Kind + " for " + english.Count(e.Rows.Jobs, "row")
 	var sizes []string
 	for _, size := range e.Stages() {
 		sizes = append(sizes, numberText(size))
@@ -187,10 +188,10 @@ func argumentFields(name string, raw json.RawMessage) (fields [][2]string) {
 	case json.Unmarshal(raw, &text) != nil:
 		text = string(raw)
 	case strings.HasSuffix(name, ".base64"):
-		text = "(about " + workfile.Count(len(text)*3/4, "byte") + ")"
+		text = "(about " + english.Count(len(text)*3/4, "byte") + ")"
 	}
 	if lines := strings.Split(strings.TrimRight(text, "\n"), "\n"); len(lines) > maxArgumentLines {
-		text = strings.Join(lines[:maxArgumentLines], "\n") + "\n(and " + workfile.Count(len(lines)-maxArgumentLines, "more line") + ")"
+		text = strings.Join(lines[:maxArgumentLines], "\n") + "\n(and " + english.Count(len(lines)-maxArgumentLines, "more line") + ")"
 	}
 	return [][2]string{{name, strings.TrimRight(text, "\n")}}
 }

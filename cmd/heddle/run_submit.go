@@ -16,6 +16,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/protocol/header"
+	"github.com/heddle-io/heddle/internal/text/english"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -145,7 +146,7 @@ func (r *fileRun) submitJSON(ctx context.Context, path, text string, inputs []st
 		return usageErrorf("%s has no submissions", path)
 	}
 	if r.checkOnly || r.isDryRun {
-		return r.out.Line("%s is well-formed and contains %s; only an engine can check the values", path, workfile.Count(len(req.GetSubmissions()), "submission"))
+		return r.out.Line("%s is well-formed and contains %s; only an engine can check the values", path, english.Count(len(req.GetSubmissions()), "submission"))
 	}
 	r.e, err = r.openEngine()
 	if err != nil {

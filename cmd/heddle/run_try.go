@@ -18,12 +18,12 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
-	"github.com/heddle-io/heddle/cmd/internal/workfile"
 	"github.com/heddle-io/heddle/internal/campaign/email"
 	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/rules/kinds"
 	"github.com/heddle-io/heddle/internal/rules/resource"
+	"github.com/heddle-io/heddle/internal/text/english"
 	"github.com/heddle-io/heddle/internal/text/shell"
 )
 
@@ -76,7 +76,7 @@ func (r *fileRun) sendTrial(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.sayf("%ssending %s to %s", r.enginePrefix(), workfile.Count(len(mails), "email"), r.tryTo)
+	r.sayf("%ssending %s to %s", r.enginePrefix(), english.Count(len(mails), "email"), r.tryTo)
 	if r.noWait {
 		return r.followRun(ctx, ids[0])
 	}

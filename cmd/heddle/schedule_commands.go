@@ -10,6 +10,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 func (p *program) scheduleTriggerCommand() *cobra.Command {
@@ -75,7 +76,7 @@ range has such an occurrence, unless you add --include-covered.`,
 		if err != nil {
 			return err
 		}
-		n := when.Number(int64(res.Msg.GetTimes()))
+		n := english.Number(res.Msg.GetTimes())
 		if dryRun || res.Msg.GetTimes() == 0 {
 			return p.printResult(res.Msg, name, "%s: %s past occurrences would start", name, n)
 		}
@@ -87,7 +88,7 @@ range has such an occurrence, unless you add --include-covered.`,
 		if err != nil {
 			return err
 		}
-		return p.printResult(res.Msg, name, "%s: %s past occurrences will start", name, when.Number(int64(res.Msg.GetTimes())))
+		return p.printResult(res.Msg, name, "%s: %s past occurrences will start", name, english.Number(res.Msg.GetTimes()))
 	})
 	cmd.Flags().SortFlags = false
 	cmd.Flags().StringVar(&from, "from", "", "backfill occurrences since this `time`, such as 2026-12-18, 14:00 or 3d")
@@ -115,7 +116,7 @@ You can backfill the removed occurrences again later.`,
 		if res.Msg.GetTimes() == 0 {
 			return p.printResult(res.Msg, name, "%s: no backfilled occurrences were waiting", name)
 		}
-		return p.printResult(res.Msg, name, "%s: the backfill is stopped, and runs that have started continue; occurrences removed: %s", name, when.Number(int64(res.Msg.GetTimes())))
+		return p.printResult(res.Msg, name, "%s: the backfill is stopped, and runs that have started continue; occurrences removed: %s", name, english.Number(res.Msg.GetTimes()))
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/schedule/cron"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 func (p *program) scheduleShowCommand() *cobra.Command {
@@ -289,7 +290,7 @@ func (p *program) fireDetails(f *heddlev1.Fire, now time.Time) string {
 	add(cause)
 	add(run) // for a skipped time, this is the run that was in the way
 	if f.GetTimes() > 1 {
-		add(fmt.Sprintf("%s times since %s", when.Number(f.GetTimes()), when.Show(f.GetSince().AsTime(), now)))
+		add(fmt.Sprintf("%s times since %s", english.Number(f.GetTimes()), when.Show(f.GetSince().AsTime(), now)))
 	}
 	return strings.Join(parts, ", ")
 }

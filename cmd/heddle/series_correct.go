@@ -18,6 +18,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/bounds"
 	"github.com/heddle-io/heddle/internal/rules/resource"
+	"github.com/heddle-io/heddle/internal/text/english"
 	"github.com/heddle-io/heddle/internal/text/shell"
 )
 
@@ -118,7 +119,7 @@ func (r *fileRun) correctSeries(ctx context.Context) error {
 		if err := r.storeCorrections(ctx, corrections); err != nil {
 			return err
 		}
-		r.sayf("%s%s: %s the template of %s", r.enginePrefix(), file.Name, r.replacedWord(), workfile.Count(len(corrections), "unsent job"))
+		r.sayf("%s%s: %s the template of %s", r.enginePrefix(), file.Name, r.replacedWord(), english.Count(len(corrections), "unsent job"))
 		r.sayf("the series is still paused; to resume it: %s", r.commandLine("resume", name))
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	"github.com/heddle-io/heddle/internal/campaign/series"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // warnOfMovedSeries warns if a file is or runs a series whose open rows read it from another path.
@@ -34,7 +35,7 @@ func (p *program) warnOfMovedSeries(ctx context.Context, e *dial.Engine, file *w
 			}
 			p.sayf("warning: %s has %s whose templates and suppression list still come from the old location, %s. "+
 				"Those rows may still email someone whom you add only to the suppression list of %s",
-				name, howMany(int64(len(runsByPath[other])), "open row"), other, path)
+				name, english.Count(len(runsByPath[other]), "open row"), other, path)
 			p.sayf("  keep the old files up to date until those rows have finished, or replace the old folder with a symbolic link to the new one")
 		}
 	}

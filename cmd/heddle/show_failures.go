@@ -9,10 +9,10 @@ import (
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/dial"
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
-	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	"github.com/heddle-io/heddle/internal/flow"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/builtin"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // maxCausesShown bounds the rows of the table of causes.
@@ -50,7 +50,7 @@ func (p *program) mainCauseText(ctx context.Context, e *dial.Engine, w *heddlev1
 		return p.causeText(ctx, e, w)
 	}
 	count := atLeast(top.GetJobs().GetN(), top.GetJobs().GetMore())
-	return fmt.Sprintf("%s: %s (%s of %s)", builtin.ShownKind(top.GetKind()), errorOfGroup(top), count, howMany(w.GetJobs().GetFailed(), "failed job"))
+	return fmt.Sprintf("%s: %s (%s of %s)", builtin.ShownKind(top.GetKind()), errorOfGroup(top), count, english.Count(w.GetJobs().GetFailed(), "failed job"))
 }
 
 // printCauses prints the table of causes below other results, unless the list of failed jobs says as much.
@@ -68,7 +68,7 @@ func (p *program) printCauses(causes *heddlev1.BatchServiceFailuresResponse) err
 		g.Rows = append(g.Rows, []string{count, builtin.ShownKind(group.GetKind()), errorOfGroup(group)})
 	}
 	if more := int64(causes.GetGroupsTotal()) - maxCausesShown; more > 0 {
-		defer fmt.Fprintf(p.stderr, "and %s more causes\n", when.Number(more))
+		defer fmt.Fprintf(p.stderr, "and %s more causes\n", english.Number(more))
 	}
 	return p.printBelow(g)
 }

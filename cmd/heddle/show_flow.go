@@ -16,6 +16,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/builtin"
 	"github.com/heddle-io/heddle/internal/rules/target"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // These limit how many calls and messages of a flow are shown.
@@ -58,7 +59,7 @@ func (p *program) printCallsAndMessages(f *heddlev1.FlowServiceGetResponse) erro
 		return err
 	}
 	if len(f.GetCalls()) < int(f.GetTotalCalls()) {
-		fmt.Fprintf(p.stderr, "showing only the last %d of %s calls; -o json has up to 1,000\n", len(f.GetCalls()), when.Number(int64(f.GetTotalCalls())))
+		fmt.Fprintf(p.stderr, "showing only the last %d of %s calls; -o json has up to 1,000\n", len(f.GetCalls()), english.Number(f.GetTotalCalls()))
 	}
 	mail := output.Grid{Columns: []output.Column{{Title: "message", Cut: true}, {Title: "number"}, {Title: "state"}, {Title: "sent"}, {Title: "by", Cut: true}, {Title: "value", Cut: true}, {Title: "reply", Cut: true}}}
 	for _, m := range f.GetMessages() {

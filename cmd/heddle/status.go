@@ -17,6 +17,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/builtin"
 	"github.com/heddle-io/heddle/internal/rules/redundancy"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 func (p *program) statusCommand() *cobra.Command {
@@ -132,7 +133,7 @@ func (p *program) showProblems(o *heddlev1.Overview) error {
 			count = atLeast(n.GetN(), n.GetMore())
 		}
 		if n := problem.GetFailures().GetRetrying(); n > 0 {
-			count += " (" + when.Number(n) + " retrying)"
+			count += " (" + english.Number(n) + " retrying)"
 		}
 		if until := problem.GetUntil(); until != nil {
 			cause = strings.TrimPrefix(cause+"; opens "+when.Ago(until.AsTime(), p.now), "; ")
@@ -153,7 +154,7 @@ func (p *program) showProblems(o *heddlev1.Overview) error {
 		defer p.say(fmt.Sprintf("tolerated failures: %s; see %s", atLeast(tolerated.GetN(), tolerated.GetMore()), p.commandLine("list", "--by", "error")))
 	}
 	if more := o.GetMoreProblems(); more > 0 {
-		defer p.say(fmt.Sprintf("%s not listed; see %s", howMany(int64(more), "more problem"), p.commandLine("list", "--by", "error")))
+		defer p.say(fmt.Sprintf("%s not listed; see %s", english.Count(more, "more problem"), p.commandLine("list", "--by", "error")))
 	}
 	return p.printBelow(past)
 }
@@ -173,7 +174,7 @@ func (p *program) printFailedRuns(o *heddlev1.Overview) error {
 		g.Rows = append(g.Rows, []string{name, decimal(group.GetRuns()), p.shortID(latest.GetId()), cause})
 	}
 	if more := o.GetMoreFailedRuns(); more > 0 {
-		defer p.say(fmt.Sprintf("%s not listed; see %s", howMany(int64(more), "more workflow"), p.commandLine("list", "--by", "workflow", "--state", "failed")))
+		defer p.say(fmt.Sprintf("%s not listed; see %s", english.Count(more, "more workflow"), p.commandLine("list", "--by", "workflow", "--state", "failed")))
 	}
 	return p.printBelow(g)
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // MovedBatch is a run or batch that a move selects as a whole.
@@ -83,7 +84,7 @@ func (c *QueueChanges) PauseNotes(destination string, pausedQueues []string) (no
 	}
 	for _, queue := range pausedQueues {
 		if jobs := c.bySource[queue]; jobs > 0 {
-			notes = append(notes, fmt.Sprintf("%s would leave the paused queue %q, and could then start.", countOf(jobs, "job"), queue))
+			notes = append(notes, fmt.Sprintf("%s would leave the paused queue %q, and could then start.", english.Count(jobs, "job"), queue))
 		}
 	}
 	return notes

@@ -12,6 +12,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/rules/conflict"
+	"github.com/heddle-io/heddle/internal/text/english"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -162,7 +163,7 @@ func (p *Plan) repeatedKindsText() string {
 	for _, kind := range slices.SortedFunc(maps.Keys(p.repeatedKinds), func(a, b string) int {
 		return cmp.Or(cmp.Compare(p.repeatedKinds[b], p.repeatedKinds[a]), cmp.Compare(a, b))
 	}) {
-		names.Add(withCommas(p.repeatedKinds[kind]) + " " + strconv.Quote(kind))
+		names.Add(english.Number(p.repeatedKinds[kind]) + " " + strconv.Quote(kind))
 	}
 	return names.String()
 }
@@ -172,7 +173,7 @@ func (p *Plan) RepeatsNote() string {
 	if p.RepeatedJobs == 0 {
 		return ""
 	}
-	note := countOf(p.RepeatedJobs, "job") + " that had succeeded would run again"
+	note := english.Count(p.RepeatedJobs, "job") + " that had succeeded would run again"
 	if len(p.repeatedKinds) > 0 {
 		note += ": " + p.repeatedKindsText()
 	}
@@ -220,7 +221,7 @@ func (p *Plan) runsInTurn() (runs int64) {
 // StartEarly names a continuation of the sleep that would end. nodes is the size of a batch, and 0 for a job or if it is unknown.
 func (p *Plan) StartEarly(name string, nodes int64) {
 	if nodes > 0 {
-		name += " with about " + countOf(nodes, "job")
+		name += " with about " + english.Count(nodes, "job")
 	}
 	p.StartingEarly.Add(name)
 }
@@ -252,7 +253,7 @@ func (p *Plan) Notes() []string {
 	var notes []string
 	noteCount := func(n int64, noun, format string) {
 		if n > 0 {
-			notes = append(notes, strings.Replace(format, "%s", countOf(n, noun), 1))
+			notes = append(notes, strings.Replace(format, "%s", english.Count(n, noun), 1))
 		}
 	}
 	if p.More {
@@ -336,7 +337,7 @@ func (p *Plan) Notes() []string {
 		if o.jobs == 1 {
 			notes = append(notes, fmt.Sprintf("Job %s would be left unchanged: %s.", o.example, o.why))
 		} else {
-			notes = append(notes, fmt.Sprintf("%s jobs would be left unchanged, such as %s: %s.", withCommas(o.jobs), o.example, o.why))
+			notes = append(notes, fmt.Sprintf("%s jobs would be left unchanged, such as %s: %s.", english.Number(o.jobs), o.example, o.why))
 		}
 	}
 	noteCount(p.Unchecked, "job", "This plan is incomplete, because it timed out before checking %s. Fewer jobs may change than shown, and warnings may be missing.")
@@ -345,22 +346,6 @@ func (p *Plan) Notes() []string {
 			"The repair itself is still refused if a failure branch, such as a refund, has run.")
 	}
 	return notes
-}
-
-// withCommas writes a count as 1,500.
-func withCommas(n int64) string {
-	if n < 1000 {
-		return strconv.FormatInt(n, 10)
-	}
-	return fmt.Sprintf("%s,%03d", withCommas(n/1000), n%1000)
-}
-
-// countOf writes a count with its noun, as in "1,500 jobs".
-func countOf(n int64, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return withCommas(n) + " " + noun + "s"
 }
 
 // Names are the first few distinct names for a note.

@@ -6,6 +6,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/errcode"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // maxNamesInSummary is how many calls, nodes or runs a phrase of a summary names.
@@ -32,9 +33,9 @@ func (e Extent) String() string {
 	if e.Jobs == 0 && e.AtLeast {
 		return "an unknown number of jobs"
 	}
-	text := countOf(e.Jobs, "job")
+	text := english.Count(e.Jobs, "job")
 	if e.AreFlows {
-		text = countOf(e.Jobs, "flow")
+		text = english.Count(e.Jobs, "flow")
 	}
 	switch {
 	case e.AtLeast && e.UpTo:
@@ -168,7 +169,7 @@ func (p *phrases) addIf(applies bool, phrase string) {
 
 // addCount puts a count and its noun in place of the first %s. The rest of format may contain users' names.
 func (p *phrases) addCount(n int64, noun, format string) {
-	p.addIf(n > 0, strings.Replace(format, "%s", countOf(n, noun), 1))
+	p.addIf(n > 0, strings.Replace(format, "%s", english.Count(n, noun), 1))
 }
 
 func (p *phrases) addNames(names Names, format string) {

@@ -6,6 +6,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/errcode"
+	"github.com/heddle-io/heddle/internal/text/english"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -133,7 +134,7 @@ func (o Omission) Describe(jobs int64) string {
 }
 
 func (o Omission) describeBriefly(jobs int64) string {
-	return countOf(jobs, omissionTexts[o].noun) + omissionTexts[o].rest
+	return english.Count(jobs, omissionTexts[o].noun) + omissionTexts[o].rest
 }
 
 // AdviceForDoubts says how a run gets past omitted emails that may have been delivered.

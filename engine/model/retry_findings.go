@@ -6,6 +6,7 @@ import (
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/errcode"
+	"github.com/heddle-io/heddle/internal/text/english"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -126,7 +127,7 @@ func (f *RetryFindings) BranchNotes() []string {
 		notes = append(notes, fmt.Sprintf("These failure branches have already run, and will not run again at the next failure: %s.", f.SpentBranches))
 	}
 	if f.NotResumed > 0 {
-		notes = append(notes, fmt.Sprintf("A batch resumes its stopped members, except for %s that %s, or that somebody has resolved. To run such a job, retry it by its own path.", countOf(f.NotResumed, "job"), errcode.MayHaveBeenDelivered))
+		notes = append(notes, fmt.Sprintf("A batch resumes its stopped members, except for %s that %s, or that somebody has resolved. To run such a job, retry it by its own path.", english.Count(f.NotResumed, "job"), errcode.MayHaveBeenDelivered))
 	}
 	if len(f.FinishingFirst) > 0 {
 		notes = append(notes, fmt.Sprintf("This work finishes first, and the retry waits for it: %s.", f.FinishingFirst))
@@ -156,19 +157,19 @@ func (f *RetryFindings) BranchNotes() []string {
 }
 
 func (f *RetryFindings) omittedStartedText() string {
-	return countOf(f.OmittedStarted, "job") + " whose dependent work has had an attempt or was cancelled"
+	return english.Count(f.OmittedStarted, "job") + " whose dependent work has had an attempt or was cancelled"
 }
 
 // selectionNotes returns the sentences about which work is retried, and which is not.
 func (f *RetryFindings) selectionNotes() (notes []string) {
 	if f.InDoubt > 0 {
-		notes = append(notes, fmt.Sprintf("%s of these emails %s already, and would then arrive twice: %s.", withCommas(f.InDoubt), errcode.MayHaveBeenDelivered, f.InDoubtJobs))
+		notes = append(notes, fmt.Sprintf("%s of these emails %s already, and would then arrive twice: %s.", english.Number(f.InDoubt), errcode.MayHaveBeenDelivered, f.InDoubtJobs))
 	}
 	if f.MayHaveRun > 0 {
-		notes = append(notes, fmt.Sprintf("This repeats %s that may already have taken effect, because a response or a worker was lost. Check the other system first.", countOf(f.MayHaveRun, "job")))
+		notes = append(notes, fmt.Sprintf("This repeats %s that may already have taken effect, because a response or a worker was lost. Check the other system first.", english.Count(f.MayHaveRun, "job")))
 	}
 	if f.Rejections > 0 {
-		notes = append(notes, fmt.Sprintf("This asks again for %s that somebody has rejected. To accept a rejection instead, resolve it (give-up).", countOf(f.Rejections, "approval")))
+		notes = append(notes, fmt.Sprintf("This asks again for %s that somebody has rejected. To accept a rejection instead, resolve it (give-up).", english.Count(f.Rejections, "approval")))
 	}
 	if f.Omitted.Total() > 0 {
 		note := fmt.Sprintf("The retry omits %s.", &f.Omitted)
@@ -205,24 +206,24 @@ func (f *RetryFindings) Notes() []string {
 		notes = append(notes, fmt.Sprintf("This work runs because you selected it, although its start condition no longer holds: %s.", f.ObsoleteButSelected))
 	}
 	if f.StoppingJobs > 0 {
-		notes = append(notes, fmt.Sprintf("The retry includes %s still stopping. Each restarts once it has stopped, unless it succeeds or is an email that %s.", countOf(f.StoppingJobs, "job"), errcode.MayHaveBeenDelivered))
+		notes = append(notes, fmt.Sprintf("The retry includes %s still stopping. Each restarts once it has stopped, unless it succeeds or is an email that %s.", english.Count(f.StoppingJobs, "job"), errcode.MayHaveBeenDelivered))
 	}
 	if f.CancelsTakenBack > 0 {
-		notes = append(notes, fmt.Sprintf("This reverts the cancellation of %s, so the cancelled work will run.", countOf(f.CancelsTakenBack, "job")))
+		notes = append(notes, fmt.Sprintf("This reverts the cancellation of %s, so the cancelled work will run.", english.Count(f.CancelsTakenBack, "job")))
 	}
 	if f.HasUndoingFlow {
 		notes = append(notes, "However, a stopping flow that has undo functions still runs them, and then cannot continue. It can only be started over, with the fresh option.")
 	}
 	if f.ResumedMembers > 0 {
-		notes = append(notes, fmt.Sprintf("The batch is back within its failure tolerance, so it also resumes %s that it had stopped.", countOf(f.ResumedMembers, "member")))
+		notes = append(notes, fmt.Sprintf("The batch is back within its failure tolerance, so it also resumes %s that it had stopped.", english.Count(f.ResumedMembers, "member")))
 	}
 	if f.StoppedMembers > 0 {
-		notes = append(notes, fmt.Sprintf("The batch still exceeds its failure tolerance, so it does not resume %s that it has stopped. To resume them, retry its other failures, or count them as succeeded (dismiss).", countOf(f.StoppedMembers, "member")))
+		notes = append(notes, fmt.Sprintf("The batch still exceeds its failure tolerance, so it does not resume %s that it has stopped. To resume them, retry its other failures, or count them as succeeded (dismiss).", english.Count(f.StoppedMembers, "member")))
 	}
 	if f.OvertakenRuns > 0 {
 		notes = append(notes, fmt.Sprintf("For %s, a later run of the schedule has succeeded in the meantime. A schedule's last result comes from the run that"+
 			" succeeded most recently, so an old result (from stored steps or a dismissal) could overwrite the newer one and make "+
-			"the next run repeat work. To avoid that, retry with the fresh option, count the job as succeeded (dismiss) without a result, or give up the run.", countOf(f.OvertakenRuns, "run")))
+			"the next run repeat work. To avoid that, retry with the fresh option, count the job as succeeded (dismiss) without a result, or give up the run.", english.Count(f.OvertakenRuns, "run")))
 	}
 	notes = append(notes, f.outOfDateNotes()...)
 	notes = append(notes, f.Continuations.Notes()...)
@@ -234,5 +235,5 @@ func (f *RetryFindings) Notes() []string {
 		wayOut = fmt.Sprintf("The flow continued after its call %[1]q failed; to execute that call again, restart the flow from it. If the call is"+
 			" a batch, you can retry the batch by its path to repeat only its failed jobs.", f.HandledCall)
 	}
-	return append(notes, fmt.Sprintf("For %s, the retry reuses all stored results and repeats no call, so it only helps if you have fixed the flow's code. %s", countOf(f.FlowsWithoutRepeats, "flow"), wayOut))
+	return append(notes, fmt.Sprintf("For %s, the retry reuses all stored results and repeats no call, so it only helps if you have fixed the flow's code. %s", english.Count(f.FlowsWithoutRepeats, "flow"), wayOut))
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/heddle-io/heddle/internal/text/english"
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
@@ -84,7 +85,7 @@ func (q *QueuedRuns) Notes() (notes []string) {
 	}
 	const repeat = "repeat the cancellation after the cancelled jobs have stopped, and keep the queue paused until then."
 	note := fmt.Sprintf("The cancellation does not include %s queued behind unique keys of the selected work. A queued run starts as soon as the holder of its key has finished. ",
-		countOf(int64(len(q.ids)), "run"))
+		english.Count(len(q.ids), "run"))
 	switch line, isComplete := q.command("cancel"); {
 	case q.HidesIDs:
 		note += "To cancel the queued work too, " + repeat
@@ -121,7 +122,7 @@ func (c *FailedContinuations) Notes() (notes []string) {
 	if len(left.ids) == 0 {
 		return notes
 	}
-	note := fmt.Sprintf("The repair does not resume %s that waited for this work (SubmitAfter, Ended) and already failed or got cancelled. ", countOf(int64(len(left.ids)), "other run"))
+	note := fmt.Sprintf("The repair does not resume %s that waited for this work (SubmitAfter, Ended) and already failed or got cancelled. ", english.Count(len(left.ids), "other run"))
 	switch line, isComplete := left.command("retry"); {
 	case c.HidesIDs:
 		note += "Retry the waiting work afterwards. To find it, " + search

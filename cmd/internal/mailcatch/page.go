@@ -13,8 +13,8 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	"github.com/heddle-io/heddle/internal/network/loopback"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 const mailsPerPage = 50
@@ -29,7 +29,7 @@ const (
 //go:embed page.html
 var pageHTML string
 
-var pages = template.Must(template.New("").Funcs(template.FuncMap{"number": when.Number}).Parse(pageHTML))
+var pages = template.Must(template.New("").Funcs(template.FuncMap{"number": english.Number[int64]}).Parse(pageHTML))
 
 // Page returns the web page. It asks for no login, and answers only under the names of this machine's loopback.
 func (s *Store) Page() http.Handler {

@@ -19,6 +19,7 @@ import (
 	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/program/workerhook"
+	"github.com/heddle-io/heddle/internal/text/english"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
 
@@ -131,7 +132,7 @@ func (r fileRunner) addRows(ctx context.Context, stored storedRows) error {
 			return unreadable(err)
 		}
 		added += len(part.GetGraph().GetNodes())
-		heddle.Progress(ctx, 0, 0, "added "+workfile.Count(added, "job"))
+		heddle.Progress(ctx, 0, 0, "added "+english.Count(added, "job"))
 	}
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/heddle-io/heddle/internal/campaign/series"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/program/workerhook"
+	"github.com/heddle-io/heddle/internal/text/english"
 	"github.com/heddle-io/heddle/internal/uid"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -122,7 +123,7 @@ func (s *seriesReading) reasonToAsk(ctx context.Context) (string, error) {
 	if err != nil || s.newRows <= 2*busiest {
 		return "", err
 	}
-	return fmt.Sprintf("That is unusually many new rows: recently, the series started for at most %s a day.", workfile.Count(busiest, "row")), nil
+	return fmt.Sprintf("That is unusually many new rows: recently, the series started for at most %s a day.", english.Count(busiest, "row")), nil
 }
 
 // A call of Submit is full with so many runs or bytes.
@@ -154,7 +155,7 @@ func (s *seriesReading) start(ctx context.Context) (runResult, error) {
 	if err != nil {
 		return runResult{}, err
 	}
-	result := s.result(ctx, fmt.Sprintf("%s: started %s", s.file.Name, workfile.Count(s.started, "row")))
+	result := s.result(ctx, fmt.Sprintf("%s: started %s", s.file.Name, english.Count(s.started, "row")))
 	bad += len(s.faults)
 	if bad == 0 {
 		return result, nil
@@ -169,7 +170,7 @@ func (s *seriesReading) start(ctx context.Context) (runResult, error) {
 		return result, nil
 	}
 	return runResult{}, heddle.NoRetry(fmt.Errorf("%s has %s; the valid rows have started, and the bad rows will start after you fix them\n%s",
-		s.file.ListName(), workfile.Count(bad, "bad row"), strings.Join(faults, "\n")))
+		s.file.ListName(), english.Count(bad, "bad row"), strings.Join(faults, "\n")))
 }
 
 // submit submits the unsent runs. One that is refused is no fault if another reading has taken its key meanwhile.

@@ -16,6 +16,7 @@ import (
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/program/workerhook"
 	"github.com/heddle-io/heddle/internal/protocol/bounds"
+	"github.com/heddle-io/heddle/internal/text/english"
 	"github.com/heddle-io/heddle/internal/text/textcut"
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -71,7 +72,7 @@ func (s *seriesReading) ask(ctx context.Context, reason string, round int) (runR
 		suffix = fmt.Sprint("-", round)
 	}
 	question := &heddlev1.Question{
-		Title: textcut.ExactPrefix(fmt.Sprintf("Start %s for %s of %s?", s.file.Name, workfile.Count(count, "row"), s.file.ListName()), bounds.Text),
+		Title: textcut.ExactPrefix(fmt.Sprintf("Start %s for %s of %s?", s.file.Name, english.Count(count, "row"), s.file.ListName()), bounds.Text),
 		Text: reason + " When you approve, choose \"new\" to start the series for these rows now, or \"old\" to skip them permanently. " +
 			"Rows added from now on count as new. If you reject, nothing starts, and the next scan of the list asks again.",
 		Fields: []*heddlev1.Field{{Name: answerField, Label: "These rows are", Choices: []string{answerNew, answerOld}, Required: true}},
@@ -95,7 +96,7 @@ func (s *seriesReading) ask(ctx context.Context, reason string, round int) (runR
 		graph.Edges = append(graph.Edges, &heddlev1.Edge{Parent: -number, Child: -number - 1, On: uint32(heddle.Succeeded)})
 	}
 	workerhook.From(ctx).ContinueWith(graph)
-	return s.result(ctx, fmt.Sprintf("%s: requested approval for %s", s.file.Name, workfile.Count(count, "row"))), nil
+	return s.result(ctx, fmt.Sprintf("%s: requested approval for %s", s.file.Name, english.Count(count, "row"))), nil
 }
 
 // actOnAnswer starts the rows that a question was about, or lets the series remember them as old.
@@ -118,7 +119,7 @@ func (r fileRunner) actOnAnswer(ctx context.Context, args workfile.RunArgs, aske
 			return runResult{}, seriesRefusal(err)
 		}
 		result.Series = asked.Series
-		result.Notes = []string{fmt.Sprintf("%s: recorded %s as old", asked.Series, workfile.Count(len(hashes), "row"))}
+		result.Notes = []string{fmt.Sprintf("%s: recorded %s as old", asked.Series, english.Count(len(hashes), "row"))}
 	}
 	if areOld && !asked.More {
 		return result, nil
@@ -162,7 +163,7 @@ func (s *seriesReading) startAmong(ctx context.Context, among map[string]bool, f
 	if err == nil && s.goneRows > 0 {
 		return runResult{}, heddle.NoRetry(fmt.Errorf("%s no longer has %s that the approval covered (%s started); "+
 			"restore the missing rows and retry this job, or run \"heddle dismiss\" on the job if those rows should not start",
-			s.file.ListName(), workfile.Count(s.goneRows, "row"), workfile.Count(s.started, "row")))
+			s.file.ListName(), english.Count(s.goneRows, "row"), english.Count(s.started, "row")))
 	}
 	return result, err
 }

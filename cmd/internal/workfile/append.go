@@ -11,6 +11,7 @@ import (
 	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	"github.com/heddle-io/heddle/internal/campaign/rows"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // appendBytes is when a batch of added rows is full, and the same for its records.
@@ -56,7 +57,7 @@ func (n *Newcomers) AskOnce() bool {
 	var counts []string
 	for _, e := range n.Lists() {
 		if e.Rows.Jobs > 0 {
-			counts = append(counts, fmt.Sprintf("%s: %s", e.Name, Count(e.Rows.Jobs, "new row")))
+			counts = append(counts, fmt.Sprintf("%s: %s", e.Name, english.Count(e.Rows.Jobs, "new row")))
 		}
 	}
 	if len(counts) < 2 {
@@ -105,7 +106,7 @@ func (a *addition) openingWaits() (waits []*heddlev1.NodeSpec) {
 	}
 	var turn *heddlev1.NodeSpec
 	if a.run.shared == nil {
-		turn = waitNode(".ok", &heddlev1.WaitSpec{Question: &heddlev1.Question{Title: fmt.Sprintf("Add %s to %s?", Count(a.Rows.Jobs, "new row"), a.Name)}})
+		turn = waitNode(".ok", &heddlev1.WaitSpec{Question: &heddlev1.Question{Title: fmt.Sprintf("Add %s to %s?", english.Count(a.Rows.Jobs, "new row"), a.Name)}})
 		a.run.question = turn.GetName()
 	} else {
 		if a.run.question == "" {

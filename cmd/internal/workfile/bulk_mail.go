@@ -11,6 +11,7 @@ import (
 
 	"github.com/heddle-io/heddle/internal/campaign/email"
 	"github.com/heddle-io/heddle/internal/campaign/rows"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // This file finds letters that would embarrass their sender, or that large providers would refuse.
@@ -124,7 +125,7 @@ func (e *Entry) mergeTags(columns []string) (warnings []string, err error) {
 
 func firstTags(lines []string) []string {
 	if len(lines) > faultsShown {
-		return append(lines[:faultsShown], "and "+Count(len(lines)-faultsShown, "more merge tag"))
+		return append(lines[:faultsShown], "and "+english.Count(len(lines)-faultsShown, "more merge tag"))
 	}
 	return lines
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/internal/campaign/rows"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // suppressionList is a parsed file of except. Its keys come from keyOf and valueKeyOf.
@@ -248,7 +249,7 @@ func (s *suppression) warnings() (warnings []string) {
 		}
 		warning := fmt.Sprintf("except: %s: %s, so it excludes no one", list.path, list.firstUnclear)
 		if more := list.unclearRows - 1; more > 0 {
-			warning += "; the same applies to " + Count(more, "more line")
+			warning += "; the same applies to " + english.Count(more, "more line")
 		}
 		warnings = append(warnings, warning)
 	}
@@ -293,7 +294,7 @@ func (s *suppressionList) warningOfOtherAddresses() string {
 		return ""
 	}
 	if more := len(others) - maxShown; more > 0 {
-		others = append(others[:maxShown], "and "+count(more)+" more")
+		others = append(others[:maxShown], "and "+english.Number(more)+" more")
 	}
 	return "these addresses are not excluded, because they are not entries of the list: " + strings.Join(others, ", ") +
 		"; to exclude them, pass them as arguments, or in a file with one address on each line"

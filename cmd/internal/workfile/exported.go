@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/internal/campaign/rows"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // A list may be the export of an earlier run. What that run has left out, the next one leaves out too.
@@ -52,7 +53,7 @@ func (n *namedRows) text() string {
 	if n.count > len(n.first) {
 		names += ", …"
 	}
-	return fmt.Sprintf("%s (%s)", Count(n.count, "row"), names)
+	return fmt.Sprintf("%s (%s)", english.Count(n.count, "row"), names)
 }
 
 func isMarked(row tableRow) bool { return rows.Fold(row.Get(statusColumn)) == statusLeftOut }

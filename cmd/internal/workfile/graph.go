@@ -9,12 +9,12 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
-	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	"github.com/heddle-io/heddle/internal/campaign/rows"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/bounds"
 	"github.com/heddle-io/heddle/internal/protocol/builtin"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // templateName is that of the first job in the batch of an entry with rows.
@@ -146,20 +146,12 @@ func (g *Graph) addRows(e *Entry, batch int32) error {
 		}
 		wait := &heddlev1.WaitSpec{For: e.Each.Pause}
 		if e.Each.Ask {
-			wait.Question = &heddlev1.Question{Title: fmt.Sprintf("Stage %d of %s has succeeded. Continue with %s?", i+1, e.Name, Count(stages[i+1], "more row"))}
+			wait.Question = &heddlev1.Question{Title: fmt.Sprintf("Stage %d of %s has succeeded. Continue with %s?", i+1, e.Name, english.Count(stages[i+1], "more row"))}
 		}
 		before = g.add(&heddlev1.NodeSpec{Name: fmt.Sprintf("pause-%d", i+1), Container: batch, Node: &heddlev1.NodeSpec_Wait{Wait: wait}})
 		g.link(stage, before, outcomes["succeeded"])
 	}
 	return nil
-}
-
-// Count returns a number with its noun, such as "1 row" or "5,000 rows".
-func Count(n int, noun string) string {
-	if n != 1 {
-		noun += "s"
-	}
-	return when.Number(int64(n)) + " " + noun
 }
 
 func (each *Each) batch() *heddlev1.NodeSpec_Batch {

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	"github.com/heddle-io/heddle/internal/campaign/rows"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // ListCheck reads lists with all checks. The command line and the job that runs a file both use it, so a list is
@@ -56,11 +56,11 @@ func (c ListCheck) Read(ctx context.Context, e *Entry, known *Known) error {
 	list := e.Rows
 	faults, bad := list.Faults, list.LeftOut[rows.Bad]
 	if more := bad - len(faults); more > 0 {
-		faults = append(faults, "and "+Count(more, "more bad row"))
+		faults = append(faults, "and "+english.Count(more, "more bad row"))
 	}
 	if bad > 0 && !c.SkipBad {
 		return fmt.Errorf("%s has %s, so nothing was submitted; fix the rows, or skip them with %s\n%s",
-			e.Each.File, Count(bad, "bad row"), c.SkipBadHint, strings.Join(faults, "\n"))
+			e.Each.File, english.Count(bad, "bad row"), c.SkipBadHint, strings.Join(faults, "\n"))
 	}
 	for _, fault := range faults {
 		c.Tell("left out: " + fault)
@@ -68,12 +68,12 @@ func (c ListCheck) Read(ctx context.Context, e *Entry, known *Known) error {
 	for _, warning := range list.Warnings {
 		c.Tell(fmt.Sprintf("warning: %s: %s", e.Name, warning))
 	}
-	read := Count(list.Read, "row")
+	read := english.Count(list.Read, "row")
 	if c.Adding {
-		read = Count(list.Read, "new row")
+		read = english.Count(list.Read, "new row")
 	}
 	if list.Read > list.Jobs {
-		read += fmt.Sprintf(" = %s left out (%s) + %s", when.Number(int64(list.Read-list.Jobs)), Reasons(list.LeftOut), Count(list.Jobs, "job"))
+		read += fmt.Sprintf(" = %s left out (%s) + %s", english.Number(list.Read-list.Jobs), Reasons(list.LeftOut), english.Count(list.Jobs, "job"))
 	}
 	c.Tell(fmt.Sprintf("%s: %s has %s", e.Name, list.File, read))
 	if list.addressColumn != "" {
@@ -90,7 +90,7 @@ func Reasons(leftOut map[string]int) string {
 	var parts []string
 	for _, r := range [][2]string{{rows.Hidden, "hidden"}, {rows.Where, "by where"}, {rows.Excepted, "by except"}, {rows.Marked, "by heddle_status"}, {rows.Dead, "refused before"}, {rows.Repeated, "repeated"}, {rows.Bad, "bad"}, {rows.Later, "later"}} {
 		if n := leftOut[r[0]]; n > 0 {
-			parts = append(parts, when.Number(int64(n))+" "+r[1])
+			parts = append(parts, english.Number(n)+" "+r[1])
 		}
 	}
 	return strings.Join(parts, ", ")
@@ -98,7 +98,7 @@ func Reasons(leftOut map[string]int) string {
 
 // ExceptText returns a text such as "unsubscribed.csv: 212 ids, 3 in the list".
 func ExceptText(c rows.ExceptCount) string {
-	text := fmt.Sprintf("%s: %s, %s in the list", c.File, Count(c.IDs, "id"), when.Number(int64(c.Found)))
+	text := fmt.Sprintf("%s: %s, %s in the list", c.File, english.Count(c.IDs, "id"), english.Number(c.Found))
 	if c.Column != "" {
 		text += ", matched by the column " + c.Column
 	}

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"github.com/heddle-io/heddle/internal/campaign/rows"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // Rechecker applies an Exclusion to rows, with the files as they are at each call. It parses a file again only when that
@@ -237,7 +238,7 @@ func (r *Rechecker) readWhere() (map[rows.Digest]whereVerdict, error) {
 	}
 	if dropsAll && count > maxRowsAllLeaving { // A skipped job cannot be retried, so an accident must not skip all.
 		return nil, fmt.Errorf(`%s: the "where" filter no longer matches any of its %s; check whether the spelling of the values changed; `+
-			"if this is intended, %s", x.File, Count(count, "row"), r.releaseAdvice())
+			"if this is intended, %s", x.File, english.Count(count, "row"), r.releaseAdvice())
 	}
 	return verdicts, nil
 }

@@ -14,9 +14,9 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	"github.com/heddle-io/heddle/internal/campaign/rows"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // MaxRowFiles is the most bytes of the files of one row. In base64 and with the row's cells, they fit into the
@@ -175,7 +175,7 @@ func ReadAttachment(folder fs.FS, path string, room int) ([]byte, error) {
 	case len(content) == 0:
 		return nil, errors.New("is empty")
 	case len(content) > room:
-		return nil, fmt.Errorf("has %s bytes, but a row's attachments are limited to %s in total; send a link instead", when.Number(info.Size()), when.Number(MaxRowFiles))
+		return nil, fmt.Errorf("has %s bytes, but a row's attachments are limited to %s in total; send a link instead", english.Number(info.Size()), english.Number(MaxRowFiles))
 	}
 	return content, nil
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/internal/campaign/rows"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // maxFilesRun is how many files one file may run, also through others. A file counts each time that an entry runs it.
@@ -48,7 +49,7 @@ func (f *File) sizeWarning() string {
 		return ""
 	}
 	return fmt.Sprintf("the lists have %s in total, but by default a run can have at most %s, so some of them would not start; "+
-		"make sure that the engine runs with a larger --max-nodes", Count(jobs, "job"), Count(dag.DefaultLimits.Nodes, "node"))
+		"make sure that the engine runs with a larger --max-nodes", english.Count(jobs, "job"), english.Count(dag.DefaultLimits.Nodes, "node"))
 }
 
 // lookAhead is LookAhead for a file that the files at the paths in outer lead to. It counts the files in filesRead.

@@ -15,6 +15,7 @@ import (
 	"github.com/heddle-io/heddle/internal/campaign/series"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/bounds"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // Series is what a file with each at its top has. Such a file is run once for each row of a list that grows: a job
@@ -211,7 +212,7 @@ func (c ListCheck) readSeries(ctx context.Context, f *File) error {
 		return ctx.Err()
 	})
 	if failing > faultsShown {
-		c.Tell("warning: and " + Count(failing-faultsShown, "more row"))
+		c.Tell("warning: and " + english.Count(failing-faultsShown, "more row"))
 	}
 	for _, e := range f.Entries {
 		e.Rows = &Rows{List: list.Rows.List, Samples: sample}
@@ -243,14 +244,14 @@ func (f *File) SeriesNotes() (notes []string) {
 	rows := f.Series.list.Rows
 	var terms []string
 	if rows.Known > 0 {
-		terms = append(terms, count(rows.Known)+" known")
+		terms = append(terms, english.Number(rows.Known)+" known")
 	}
 	if leftOut := rows.Read - rows.Jobs; leftOut > 0 {
-		terms = append(terms, fmt.Sprintf("%s left out (%s)", count(leftOut), Reasons(rows.LeftOut)))
+		terms = append(terms, fmt.Sprintf("%s left out (%s)", english.Number(leftOut), Reasons(rows.LeftOut)))
 	}
-	line := fmt.Sprintf("%s: %s has %s", f.Name, rows.File, Count(rows.Known+rows.Read, "row"))
+	line := fmt.Sprintf("%s: %s has %s", f.Name, rows.File, english.Count(rows.Known+rows.Read, "row"))
 	if terms != nil {
-		line += fmt.Sprintf(" = %s + %s more", strings.Join(terms, " + "), count(rows.Jobs))
+		line += fmt.Sprintf(" = %s + %s more", strings.Join(terms, " + "), english.Number(rows.Jobs))
 	}
 	notes = append(notes, line)
 	for _, matched := range rows.Except {

@@ -11,14 +11,11 @@ import (
 	"strings"
 	"time"
 
-	"github.com/heddle-io/heddle/cmd/internal/cli/when"
 	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	"github.com/heddle-io/heddle/internal/campaign/rows"
 	"github.com/heddle-io/heddle/internal/campaign/series"
 	"github.com/heddle-io/heddle/internal/concurrency/pace"
 )
-
-func count(n int) string { return when.Number(int64(n)) }
 
 // SeriesID returns the one spelling of an id in a series. A spreadsheet may save 0042 as 42 next time, so these are one row.
 func SeriesID(id string) string {

@@ -147,12 +147,3 @@ func Ago(at, now time.Time) string {
 	}
 	return Span(now.Sub(at).Truncate(time.Second)) + " ago"
 }
-
-// Number writes a number as in 12,431.
-func Number(n int64) string {
-	text := strconv.FormatInt(n, 10)
-	for i := len(text) - 3; i > 0 && text[i-1] != '-'; i -= 3 {
-		text = text[:i] + "," + text[i:]
-	}
-	return text
-}

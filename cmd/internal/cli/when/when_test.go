@@ -69,11 +69,6 @@ func TestShow(t *testing.T) {
 			t.Errorf("%s: %s, want %s", d, got, want)
 		}
 	}
-	for n, want := range map[int64]string{0: "0", 999: "999", 1000: "1,000", 1234567: "1,234,567", -1000: "-1,000", -999: "-999"} {
-		if got := Number(n); got != want {
-			t.Errorf("%d: %s", n, got)
-		}
-	}
 }
 
 func TestFutureTakesTheNextTimeOfDay(t *testing.T) {
