@@ -52,7 +52,7 @@ func (s *Server) toAsk(ctx context.Context) (*pgx.ConnConfig, error) {
 	if err != nil {
 		return nil, err
 	}
-	config.DialFunc = s.line.through(config.DialFunc)
+	config.DialFunc = s.monitor.through(config.DialFunc)
 	dsn.Name(config, s.config.Schema)
 	config.ValidateConnect, config.AfterConnect = dsn.Writable, nil
 	return config, nil

@@ -77,8 +77,8 @@ type Server struct {
 	config    Config
 	log       *slog.Logger
 	source    *dsn.Source
-	line      *line
-	stocks    []*stock
+	monitor   *monitor
+	managers  []*poolManager
 	sql       *server.Queries // over Flush
 	onConnect atomic.Pointer[func(context.Context, *pgx.Conn) error]
 	complaint complaint
@@ -90,7 +90,7 @@ type Server struct {
 	watching context.Context // ends after all that may wait for the server
 	endWatch context.CancelFunc
 	watcher  sync.WaitGroup
-	question shared
+	question sharedCall
 
 	endTending context.CancelFunc
 	tender     sync.WaitGroup
@@ -120,7 +120,7 @@ func Open(ctx context.Context, config Config) (*Server, error) {
 	if config.Logger == nil {
 		config.Logger = slog.New(slog.DiscardHandler)
 	}
-	s := &Server{Thresholds: thresholds.For(config.DSN), config: config, line: newLine(), log: config.Logger}
+	s := &Server{Thresholds: thresholds.For(config.DSN), config: config, monitor: newMonitor(), log: config.Logger}
 	var err error
 	s.source, err = dsn.NewSource(config.DSN, s.beforeConnect)
 	if err != nil {
@@ -170,7 +170,7 @@ func (s *Server) openPool(ctx context.Context, conns, needs int32, settings map[
 		if next.Tracer == nil {
 			next.Tracer = config.Tracer
 		}
-		next.DialFunc = s.line.through(next.DialFunc)
+		next.DialFunc = s.monitor.through(next.DialFunc)
 		s.require(next, settings, pool.Reset)
 		if !isReadOnly { // a reader may wait for a stalled client, so it relies on its longer idle timeout
 			keepTransactionsAlive(next)
@@ -185,12 +185,12 @@ func (s *Server) openPool(ctx context.Context, conns, needs int32, settings map[
 		}
 		return nil
 	}
-	k := newStock(c, needs, &s.lastClose)
+	m := newPoolManager(c, needs, &s.lastClose)
 	pool, err = pgxpool.NewWithConfig(ctx, c)
 	if err != nil {
 		return nil, err
 	}
-	k.pool, s.stocks = pool, append(s.stocks, k)
+	m.pool, s.managers = pool, append(s.managers, m)
 	return pool, nil
 }
 
@@ -199,8 +199,8 @@ func (s *Server) OnConnect(f func(context.Context, *pgx.Conn) error) { s.onConne
 
 // ResetPools closes all pooled connections, or those in use once they are released. Later statements get new ones.
 func (s *Server) ResetPools() {
-	for _, k := range s.stocks {
-		k.pool.Reset()
+	for _, m := range s.managers {
+		m.pool.Reset()
 	}
 }
 
@@ -215,7 +215,7 @@ func (s *Server) Close() {
 }
 
 func (s *Server) closePools() {
-	for _, k := range s.stocks {
-		k.pool.Close()
+	for _, m := range s.managers {
+		m.pool.Close()
 	}
 }

@@ -4,59 +4,54 @@ import (
 	"context"
 	"errors"
 	"sync"
+
+	"golang.org/x/sync/singleflight"
 )
 
 var errClosed = errors.New("the connections to postgres are closed")
 
-// shared is a question that is asked once for all who ask it at a time: who comes
-// while it is under way gets its answer.
-type shared struct {
+// sharedCall runs one call at a time, and gives its result to all who have waited for it. It adds to
+// singleflight that close waits for the call, which may outlive its callers.
+type sharedCall struct {
+	group   singleflight.Group
+	running sync.WaitGroup
+
 	mu     sync.Mutex
-	now    *asked // nil: not under way
 	closed bool
 }
 
-type asked struct {
-	answered chan struct{} // closed when err is set
-	err      error
-}
-
-// ask begins the question, if it is not under way, and waits for its answer or
-// for ctx. The question goes on for others when ctx ends.
-func (q *shared) ask(ctx context.Context, question func() error) error {
-	q.mu.Lock()
-	if q.closed {
-		q.mu.Unlock()
-		return errClosed
-	}
-	a := q.now
-	if a == nil {
-		a = &asked{answered: make(chan struct{})}
-		q.now = a
-		go func() {
-			defer close(a.answered)
-			a.err = question()
-			q.mu.Lock()
-			defer q.mu.Unlock()
-			q.now = nil
-		}()
-	}
-	q.mu.Unlock()
+// do starts call unless it is already running, and waits for its result or for ctx.
+// If ctx ends, the call continues for the other callers.
+func (c *sharedCall) do(ctx context.Context, call func() error) error {
+	result := c.group.DoChan("", func() (any, error) {
+		if !c.begin() {
+			return nil, errClosed
+		}
+		defer c.running.Done()
+		return nil, call()
+	})
 	select {
-	case <-a.answered:
-		return a.err
+	case r := <-result:
+		return r.Err
 	case <-ctx.Done():
 		return ctx.Err()
 	}
 }
 
-// close refuses further questions and waits for the one under way.
-func (q *shared) close() {
-	q.mu.Lock()
-	q.closed = true
-	a := q.now
-	q.mu.Unlock()
-	if a != nil {
-		<-a.answered
+// begin counts a call as running. It returns false after close.
+func (c *sharedCall) begin() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if !c.closed {
+		c.running.Add(1)
 	}
+	return !c.closed
+}
+
+// close refuses further calls, and waits for the running one.
+func (c *sharedCall) close() {
+	c.mu.Lock()
+	c.closed = true
+	c.mu.Unlock()
+	c.running.Wait()
 }

@@ -38,11 +38,11 @@ var (
 // systemDialer makes the connections, unless the program has a dialer of its own.
 var systemDialer = net.Dialer{KeepAlive: keepAlive, Control: giveUpUnacked}
 
-// line is the way to the server. It makes all connections, knows for how long
+// monitor watches all connections to the server. It makes them, knows for how long
 // the server has left everything unanswered, and can give up what waits.
-type line struct {
+type monitor struct {
 	mu      sync.Mutex
-	open    map[*lineConn]struct{}
+	open    map[*monitoredConn]struct{}
 	waiting int       // connections and dials that wait for the server
 	since   time.Time // when the first of them began to, or the last answer if that is later
 	gone    bool      // it was given up, and has answered nothing since
@@ -51,37 +51,37 @@ type line struct {
 	cut     bool
 }
 
-func newLine() *line {
-	l := &line{open: make(map[*lineConn]struct{})}
-	l.breaks, l.breakUp = context.WithCancelCause(context.Background())
-	return l
+func newMonitor() *monitor {
+	m := &monitor{open: make(map[*monitoredConn]struct{})}
+	m.breaks, m.breakUp = context.WithCancelCause(context.Background())
+	return m
 }
 
-// through returns a dialer whose connections go over this line.
-func (l *line) through(dial pgconn.DialFunc) pgconn.DialFunc {
+// through returns a dialer whose connections this monitor watches.
+func (m *monitor) through(dial pgconn.DialFunc) pgconn.DialFunc {
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
-		return l.dial(ctx, dial, network, addr)
+		return m.dial(ctx, dial, network, addr)
 	}
 }
 
-func (l *line) dial(ctx context.Context, dial pgconn.DialFunc, network, addr string) (net.Conn, error) {
-	l.mu.Lock()
-	if l.cut {
-		l.mu.Unlock()
+func (m *monitor) dial(ctx context.Context, dial pgconn.DialFunc, network, addr string) (net.Conn, error) {
+	m.mu.Lock()
+	if m.cut {
+		m.mu.Unlock()
 		return nil, errCut
 	}
-	breaks := l.breaks
-	l.ask()
-	l.mu.Unlock()
+	breaks := m.breaks
+	m.ask()
+	m.mu.Unlock()
 
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	defer context.AfterFunc(breaks, func() { cancel(context.Cause(breaks)) })()
 	conn, err := dial(ctx, network, addr)
 
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.waiting--
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.waiting--
 	if breaks.Err() != nil { // the dialer's own error would say that the caller has given up
 		if err == nil {
 			conn.Close()
@@ -91,63 +91,63 @@ func (l *line) dial(ctx context.Context, dial pgconn.DialFunc, network, addr str
 	if err != nil {
 		return nil, err
 	}
-	c := &lineConn{Conn: conn, line: l}
-	l.open[c] = struct{}{}
+	c := &monitoredConn{Conn: conn, monitor: m}
+	m.open[c] = struct{}{}
 	return c, nil
 }
 
-// ask notes that something waits for the server. l.mu is held.
-func (l *line) ask() {
-	l.waiting++
-	if l.waiting == 1 && !l.gone {
-		l.since = time.Now()
+// ask notes that something waits for the server. m.mu is held.
+func (m *monitor) ask() {
+	m.waiting++
+	if m.waiting == 1 && !m.gone {
+		m.since = time.Now()
 	}
 }
 
 // silence is how long the server has answered nothing of what waits for it; 0:
 // nothing waits.
-func (l *line) silence() time.Duration {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.waiting == 0 {
+func (m *monitor) silence() time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.waiting == 0 {
 		return 0
 	}
-	return time.Since(l.since)
+	return time.Since(m.since)
 }
 
 // isGone: the server was given up, and has answered nothing since.
-func (l *line) isGone() bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.gone
+func (m *monitor) isGone() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.gone
 }
 
 // end closes the connections there are and ends the dials under way; cut refuses
 // new ones as well.
-func (l *line) end(why error, cut bool) {
-	l.mu.Lock()
-	l.gone = true
-	l.breakUp(why)
-	l.breaks, l.breakUp = context.WithCancelCause(context.Background())
-	l.cut = l.cut || cut
-	open := make([]*lineConn, 0, len(l.open))
-	for c := range l.open {
+func (m *monitor) end(why error, cut bool) {
+	m.mu.Lock()
+	m.gone = true
+	m.breakUp(why)
+	m.breaks, m.breakUp = context.WithCancelCause(context.Background())
+	m.cut = m.cut || cut
+	open := make([]*monitoredConn, 0, len(m.open))
+	for c := range m.open {
 		open = append(open, c)
 	}
-	l.mu.Unlock()
+	m.mu.Unlock()
 	for _, c := range open {
 		c.Close()
 	}
 }
 
-// lineConn is a connection whose questions and answers are noted: a write asks,
+// monitoredConn is a connection whose questions and answers are noted: a write asks,
 // and so does who goes on to read, for the rest of an answer; whatever is read
 // answers.
-type lineConn struct {
+type monitoredConn struct {
 	net.Conn
-	line  *line
-	asked bool // guarded by line.mu
-	over  bool // guarded by line.mu: the answer that was read last is complete
+	monitor *monitor
+	asked   bool // guarded by monitor.mu
+	over    bool // guarded by monitor.mu: the answer that was read last is complete
 }
 
 // ready is how a complete answer ends, but for the state of the transaction. Behind a slow
@@ -157,21 +157,21 @@ type lineConn struct {
 var ready = []byte{'Z', 0, 0, 0, 5}
 
 // Write implements net.Conn.
-func (c *lineConn) Write(b []byte) (int, error) {
+func (c *monitoredConn) Write(b []byte) (int, error) {
 	c.ask(true)
 	return c.Conn.Write(b)
 }
 
 // Read implements net.Conn.
-func (c *lineConn) Read(b []byte) (int, error) {
+func (c *monitoredConn) Read(b []byte) (int, error) {
 	c.ask(false)
 	n, err := c.Conn.Read(b)
-	c.line.mu.Lock()
-	defer c.line.mu.Unlock()
+	c.monitor.mu.Lock()
+	defer c.monitor.mu.Unlock()
 	if n > 0 {
 		c.over = n > len(ready) && bytes.Equal(b[n-len(ready)-1:n-1], ready)
 		c.answered()
-		c.line.since, c.line.gone = time.Now(), false
+		c.monitor.since, c.monitor.gone = time.Now(), false
 	}
 	if err != nil {
 		c.answered() // nobody waits any more
@@ -179,49 +179,49 @@ func (c *lineConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-func (c *lineConn) ask(anew bool) {
-	c.line.mu.Lock()
-	defer c.line.mu.Unlock()
+func (c *monitoredConn) ask(anew bool) {
+	c.monitor.mu.Lock()
+	defer c.monitor.mu.Unlock()
 	if anew {
 		c.over = false
 	}
-	if _, open := c.line.open[c]; open && !c.asked && !c.over {
+	if _, open := c.monitor.open[c]; open && !c.asked && !c.over {
 		c.asked = true
-		c.line.ask()
+		c.monitor.ask()
 	}
 }
 
 // Close implements net.Conn.
-func (c *lineConn) Close() error {
-	c.line.mu.Lock()
+func (c *monitoredConn) Close() error {
+	c.monitor.mu.Lock()
 	c.answered()
-	delete(c.line.open, c)
-	c.line.mu.Unlock()
+	delete(c.monitor.open, c)
+	c.monitor.mu.Unlock()
 	return c.Conn.Close()
 }
 
-// answered notes that the connection does not wait any more. line.mu is held.
-func (c *lineConn) answered() {
+// answered notes that the connection does not wait any more. monitor.mu is held.
+func (c *monitoredConn) answered() {
 	if c.asked {
 		c.asked = false
-		c.line.waiting--
+		c.monitor.waiting--
 	}
 }
 
 // Silence is how long the server has been silent: since the oldest statement
 // that waits was sent, or the last answer to any other came if that was later.
 // 0: nothing waits. A notification that is waited for does not count.
-func (s *Server) Silence() time.Duration { return s.line.silence() }
+func (s *Server) Silence() time.Duration { return s.monitor.silence() }
 
 // Gone reports whether the server was given up, and has answered nothing since.
-func (s *Server) Gone() bool { return s.line.isGone() }
+func (s *Server) Gone() bool { return s.monitor.isGone() }
 
 // Answers asks the server for an answer, on a connection of its own: one that is
 // dead decides nothing. Of several hosts in the DSN all are asked, and one that
 // would serve is enough. Nil: the answer came. However many ask, other nodes among
 // them, the server gets one such connection at a time.
 func (s *Server) Answers(ctx context.Context) error {
-	return s.question.ask(ctx, func() error {
+	return s.question.do(ctx, func() error {
 		config, err := s.toAsk(s.watching)
 		if err != nil {
 			return err
@@ -300,7 +300,7 @@ func (s *Server) watch() {
 		if s.Silence() < 2*s.config.AnswerTime {
 			continue
 		}
-		known := s.line.isGone()
+		known := s.monitor.isGone()
 		err := s.Answers(ctx)
 		switch {
 		case ctx.Err() != nil:
@@ -319,8 +319,8 @@ func (s *Server) watch() {
 // Break ends what waits for a server that does not answer: its connections are
 // closed. Statements fail, and a COMMIT is in doubt; the next ones are sent over
 // new connections.
-func (s *Server) Break() { s.line.end(errBroken, false) }
+func (s *Server) Break() { s.monitor.end(errBroken, false) }
 
 // Cut is Break for good: no connection is made any more. What waits comes to its
 // end, so that Close returns soon.
-func (s *Server) Cut() { s.line.end(errCut, true) }
+func (s *Server) Cut() { s.monitor.end(errCut, true) }

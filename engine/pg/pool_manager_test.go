@@ -41,8 +41,8 @@ func TestLeaderKeepsItsConnections(t *testing.T) {
 	role, address := pgtest.Role(t, dsn)
 	address.RawQuery += "&pool_max_conn_idle_time=1ns&pool_max_conn_lifetime=1ns"
 	s := untended(t, Config{DSN: address.String(), MaxConns: 2, FlushConns: 2, IdleTime: 1})
-	for _, k := range s.stocks {
-		if err := k.fill(t.Context()); err != nil {
+	for _, m := range s.managers {
+		if err := m.fill(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -157,8 +157,8 @@ func TestLostConnectionIsNoticedInAllPools(t *testing.T) {
 	t.Parallel()
 	dsn := pgtest.DSN(t)
 	s := untended(t, Config{DSN: dsn, MaxConns: 2, FlushConns: 2})
-	for _, k := range s.stocks {
-		if err := k.fill(t.Context()); err != nil {
+	for _, m := range s.managers {
+		if err := m.fill(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -168,9 +168,9 @@ func TestLostConnectionIsNoticedInAllPools(t *testing.T) {
 	}
 	pgtest.Exec(t, dsn, `SELECT pg_terminate_backend(pid, $1) FROM pg_stat_activity
 		WHERE datname = current_database() AND pid <> pg_backend_pid()`, await.Patience.Milliseconds())
-	for _, k := range s.stocks { // so that no connection is pinged merely because it has been idle
-		for _, conn := range k.takeIdle(t.Context()) {
-			k.use(conn.Conn())
+	for _, m := range s.managers { // so that no connection is pinged merely because it has been idle
+		for _, conn := range m.takeIdle(t.Context()) {
+			m.use(conn.Conn())
 			conn.Release()
 		}
 	}
@@ -180,8 +180,8 @@ func TestLostConnectionIsNoticedInAllPools(t *testing.T) {
 	first.Release()
 	wantOpen(t, s, 2, 1, 1)
 
-	for i, k := range s.stocks {
-		if _, err := k.pool.Exec(t.Context(), `SELECT 1`); err != nil {
+	for i, m := range s.managers {
+		if _, err := m.pool.Exec(t.Context(), `SELECT 1`); err != nil {
 			t.Errorf("pool %d: %v", i, err)
 		}
 	}

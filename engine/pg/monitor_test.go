@@ -17,7 +17,7 @@ import (
 	"github.com/heddle-io/heddle/internal/test/pgtest"
 )
 
-// far is the other end of a line: it answers when it is told to.
+// far is the other end of the connections: it answers when it is told to.
 type far struct {
 	t     *testing.T
 	l     net.Listener
@@ -52,10 +52,10 @@ func newFar(t *testing.T) *far {
 	return f
 }
 
-// dial makes a connection over a line and gives both of its ends.
-func (f *far) dial(line *line) (near, away net.Conn) {
+// dial makes a connection through a monitor and gives both of its ends.
+func (f *far) dial(monitor *monitor) (near, away net.Conn) {
 	f.t.Helper()
-	near, err := line.dial(f.t.Context(), systemDialer.DialContext, "tcp", f.l.Addr().String())
+	near, err := monitor.dial(f.t.Context(), systemDialer.DialContext, "tcp", f.l.Addr().String())
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -75,27 +75,27 @@ func say(t *testing.T, from, to net.Conn) {
 	}
 }
 
-// The silence of a line is that of all of its connections: it begins with the
+// The silence of a monitor is that of all of its connections: it begins with the
 // first question, begins anew with every answer to any of them, and is over when
 // nothing waits.
 func TestSilence(t *testing.T) {
-	f, line := newFar(t), newLine()
-	a, farA := f.dial(line)
-	b, farB := f.dial(line)
-	if s := line.silence(); s != 0 {
+	f, monitor := newFar(t), newMonitor()
+	a, farA := f.dial(monitor)
+	b, farB := f.dial(monitor)
+	if s := monitor.silence(); s != 0 {
 		t.Errorf("nothing was asked, and it is silent for %v", s)
 	}
 	say(t, a, farA) // a question that takes long
 	asked := time.Now()
-	isSilent := func() bool { return line.silence() >= 20*time.Millisecond }
+	isSilent := func() bool { return monitor.silence() >= 20*time.Millisecond }
 	await.Until(t, "a question without an answer counts as silence", isSilent)
 	say(t, b, farB)
 	say(t, farB, b)
-	if s, most := line.silence(), time.Since(asked); s >= most {
+	if s, most := monitor.silence(), time.Since(asked); s >= most {
 		t.Errorf("silent for %v, although another question was answered since %v ago", s, most)
 	}
 	say(t, farA, a)
-	if s := line.silence(); s != 0 {
+	if s := monitor.silence(); s != 0 {
 		t.Errorf("all was answered, and it is silent for %v", s)
 	}
 	say(t, a, farA)
@@ -110,15 +110,15 @@ func TestSilence(t *testing.T) {
 	if err := await.Receive(t, "the read ends", rest); err == nil {
 		t.Error("read from a closed connection")
 	}
-	if s := line.silence(); s != 0 {
+	if s := monitor.silence(); s != 0 {
 		t.Errorf("nobody waits any more, and it is silent for %v", s)
 	}
 }
 
 // Who reads ahead of the next question waits for nothing.
 func TestReadingAheadIsNoSilence(t *testing.T) {
-	f, line := newFar(t), newLine()
-	a, farA := f.dial(line)
+	f, monitor := newFar(t), newMonitor()
+	a, farA := f.dial(monitor)
 	say(t, a, farA)
 	if _, err := farA.Write([]byte{1, 'Z', 0, 0, 0, 5, 'I'}); err != nil {
 		t.Fatal(err)
@@ -132,14 +132,14 @@ func TestReadingAheadIsNoSilence(t *testing.T) {
 		ahead <- err
 	}()
 	for begun := time.Now(); time.Since(begun) < 50*time.Millisecond; {
-		if s := line.silence(); s != 0 {
+		if s := monitor.silence(); s != 0 {
 			t.Fatalf("nothing was asked, and it is silent for %v", s)
 		}
 	}
 	if _, err := a.Write([]byte{2}); err != nil {
 		t.Fatal(err)
 	}
-	if line.silence() == 0 {
+	if monitor.silence() == 0 {
 		t.Error("a new question does not count")
 	}
 	a.Close()
@@ -192,34 +192,34 @@ func TestAnyAnswers(t *testing.T) {
 	}
 }
 
-// What waits ends when the line is broken: connections and dials. Others can be
-// made after that, and the line counts as gone until an answer comes. Cut is for
+// What waits ends when the monitor gives up: connections and dials. Others can be
+// made after that, and the server counts as gone until an answer comes. Cut is for
 // good.
 func TestBreakAndCut(t *testing.T) {
-	f, line := newFar(t), newLine()
-	a, farA := f.dial(line)
+	f, monitor := newFar(t), newMonitor()
+	a, farA := f.dial(monitor)
 	say(t, a, farA)
 	read := make(chan error, 1)
 	go func() {
 		_, err := a.Read(make([]byte, 1))
 		read <- err
 	}()
-	line.end(errBroken, false)
+	monitor.end(errBroken, false)
 	if err := await.Receive(t, "the read ends", read); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("what waited for an answer: %v", err)
 	}
-	if !line.isGone() {
+	if !monitor.isGone() {
 		t.Error("it does not count as gone")
 	}
-	b, farB := f.dial(line)
+	b, farB := f.dial(monitor)
 	say(t, b, farB)
 	say(t, farB, b)
-	if line.isGone() {
+	if monitor.isGone() {
 		t.Error("it has answered, and counts as gone")
 	}
 
-	line.end(errCut, true)
-	if _, err := line.dial(context.Background(), systemDialer.DialContext, "tcp", f.l.Addr().String()); !errors.Is(err, errCut) {
+	monitor.end(errCut, true)
+	if _, err := monitor.dial(context.Background(), systemDialer.DialContext, "tcp", f.l.Addr().String()); !errors.Is(err, errCut) {
 		t.Errorf("a dial after the cut: %v", err)
 	}
 }

@@ -26,10 +26,10 @@ const (
 	leadGrace = 10 * time.Second
 )
 
-// stock decides when the connections of a pool are opened and closed. The pool itself
+// poolManager decides when the connections of a pool are opened and closed. The pool itself
 // would close them by the clock, although Postgres may have no others to give: when
 // another program has taken all that are free, or when the login is refused.
-type stock struct {
+type poolManager struct {
 	pool *pgxpool.Pool
 	// needs is how many connections a leader has at least.
 	needs int32
@@ -47,10 +47,10 @@ type age struct{ opened, used time.Time }
 // begins to open a connection for that caller.
 type opening struct{}
 
-// newStock takes the closing of connections out of the hands of a pool. config has all
+// newPoolManager takes the closing of connections out of the hands of a pool. config has all
 // its other hooks. All pools of a server share lastClose, the time when one of them last closed a connection.
-func newStock(config *pgxpool.Config, needs int32, lastClose *atomic.Pointer[time.Time]) *stock {
-	k := &stock{needs: min(needs, config.MaxConns), idleTime: config.MaxConnIdleTime, lifetime: config.MaxConnLifetime, conns: map[*pgx.Conn]age{}}
+func newPoolManager(config *pgxpool.Config, needs int32, lastClose *atomic.Pointer[time.Time]) *poolManager {
+	m := &poolManager{needs: min(needs, config.MaxConns), idleTime: config.MaxConnIdleTime, lifetime: config.MaxConnLifetime, conns: map[*pgx.Conn]age{}}
 	config.MinConns, config.MinIdleConns = 0, 0
 	config.MaxConnLifetime, config.MaxConnIdleTime, config.HealthCheckPeriod = 0, math.MaxInt64, 24*time.Hour
 	before := config.BeforeConnect
@@ -75,11 +75,11 @@ func newStock(config *pgxpool.Config, needs int32, lastClose *atomic.Pointer[tim
 		if err := after(ctx, conn); err != nil {
 			return err
 		}
-		k.use(conn)
+		m.use(conn)
 		return nil
 	}
 	config.ShouldPing = func(_ context.Context, p pgxpool.ShouldPingParams) bool {
-		used := k.use(p.Conn)
+		used := m.use(p.Conn)
 		if closed := lastClose.Load(); closed != nil && closed.After(used) {
 			return true // whatever ended the other connection, such as a failover, may have ended this one too
 		}
@@ -87,37 +87,37 @@ func newStock(config *pgxpool.Config, needs int32, lastClose *atomic.Pointer[tim
 	}
 	config.BeforeClose = func(conn *pgx.Conn) {
 		lastClose.Store(new(time.Now()))
-		k.mu.Lock()
-		defer k.mu.Unlock()
-		delete(k.conns, conn)
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		delete(m.conns, conn)
 	}
-	return k
+	return m
 }
 
 // use notes that a connection is handed out, and returns when it last was.
-func (k *stock) use(conn *pgx.Conn) time.Time {
-	k.mu.Lock()
-	defer k.mu.Unlock()
+func (m *poolManager) use(conn *pgx.Conn) time.Time {
+	m.mu.Lock()
+	defer m.mu.Unlock()
 	now := time.Now()
-	a, known := k.conns[conn]
+	a, known := m.conns[conn]
 	if !known {
 		a = age{opened: now, used: now}
 	}
-	k.conns[conn] = age{opened: a.opened, used: now}
+	m.conns[conn] = age{opened: a.opened, used: now}
 	return a.used
 }
 
-func (k *stock) ageOf(conn *pgxpool.Conn) age {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.conns[conn.Conn()]
+func (m *poolManager) ageOf(conn *pgxpool.Conn) age {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.conns[conn.Conn()]
 }
 
 // has reports whether any connection is due.
-func (k *stock) has(due func(age) bool) bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	for _, a := range k.conns {
+func (m *poolManager) has(due func(age) bool) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for _, a := range m.conns {
 		if due(a) {
 			return true
 		}
@@ -125,16 +125,16 @@ func (k *stock) has(due func(age) bool) bool {
 	return false
 }
 
-func (k *stock) old(a age) bool { return k.lifetime > 0 && time.Since(a.opened) > k.lifetime }
+func (m *poolManager) old(a age) bool { return m.lifetime > 0 && time.Since(a.opened) > m.lifetime }
 
 // hasOldIdle reports whether an old connection could be closed now. The one that writes the
 // log is in use for a whole reign.
-func (k *stock) hasOldIdle(ctx context.Context) (has bool) {
-	if !k.has(k.old) {
+func (m *poolManager) hasOldIdle(ctx context.Context) (has bool) {
+	if !m.has(m.old) {
 		return false
 	}
-	for _, conn := range k.takeIdle(ctx) {
-		has = has || k.old(k.ageOf(conn))
+	for _, conn := range m.takeIdle(ctx) {
+		has = has || m.old(m.ageOf(conn))
 		conn.Release()
 	}
 	return has
@@ -142,20 +142,20 @@ func (k *stock) hasOldIdle(ctx context.Context) (has bool) {
 
 // takeIdle takes the connections that nobody uses, those that were used last at the end.
 // Given back in this order, the same few do all the work, and the others stay idle.
-func (k *stock) takeIdle(ctx context.Context) []*pgxpool.Conn {
-	idle := k.pool.AcquireAllIdle(ctx)
-	slices.SortFunc(idle, func(a, b *pgxpool.Conn) int { return k.ageOf(a).used.Compare(k.ageOf(b).used) })
+func (m *poolManager) takeIdle(ctx context.Context) []*pgxpool.Conn {
+	idle := m.pool.AcquireAllIdle(ctx)
+	slices.SortFunc(idle, func(a, b *pgxpool.Conn) int { return m.ageOf(a).used.Compare(m.ageOf(b).used) })
 	return idle
 }
 
 // retire closes up to most idle connections that are due.
-func (k *stock) retire(ctx context.Context, most int32, due func(age) bool) {
-	if most <= 0 || !k.has(due) {
+func (m *poolManager) retire(ctx context.Context, most int32, due func(age) bool) {
+	if most <= 0 || !m.has(due) {
 		return
 	}
 	var retired []*pgxpool.Conn
-	for _, conn := range k.takeIdle(ctx) {
-		if len(retired) < int(most) && due(k.ageOf(conn)) {
+	for _, conn := range m.takeIdle(ctx) {
+		if len(retired) < int(most) && due(m.ageOf(conn)) {
 			retired = append(retired, conn)
 		} else {
 			conn.Release()
@@ -168,27 +168,27 @@ func (k *stock) retire(ctx context.Context, most int32, due func(age) bool) {
 }
 
 // size is the number of connections that are open.
-func (k *stock) size() int32 {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return int32(len(k.conns))
+func (m *poolManager) size() int32 {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return int32(len(m.conns))
 }
 
 // fill opens the connections that a leader lacks. A pool opens one only if none is idle,
 // so fill holds the idle ones until the pool has begun.
-func (k *stock) fill(ctx context.Context) error {
-	for range k.needs - k.pool.Stat().TotalConns() {
-		idle := k.takeIdle(ctx)
+func (m *poolManager) fill(ctx context.Context) error {
+	for range m.needs - m.pool.Stat().TotalConns() {
+		idle := m.takeIdle(ctx)
 		giveBack := sync.OnceFunc(func() {
 			for _, conn := range idle {
 				conn.Release()
 			}
 		})
-		if k.pool.Stat().TotalConns() >= k.needs { // callers have opened the rest
+		if m.pool.Stat().TotalConns() >= m.needs { // callers have opened the rest
 			giveBack()
 			return nil
 		}
-		conn, err := k.pool.Acquire(context.WithValue(ctx, opening{}, giveBack))
+		conn, err := m.pool.Acquire(context.WithValue(ctx, opening{}, giveBack))
 		giveBack()
 		if err != nil {
 			return err
@@ -215,14 +215,14 @@ func (s *Server) tend(ctx context.Context) {
 
 // closeIdle closes the connections that this node does not need.
 func (s *Server) closeIdle(ctx context.Context, leads bool) {
-	for _, k := range s.stocks {
-		idleTime, keep := k.idleTime, int32(0)
+	for _, m := range s.managers {
+		idleTime, keep := m.idleTime, int32(0)
 		if leads {
-			keep = k.needs
+			keep = m.needs
 		} else if s.config.IdleTime != 0 {
 			idleTime = s.config.IdleTime
 		}
-		k.retire(ctx, k.size()-keep, func(a age) bool { return time.Since(a.used) > idleTime })
+		m.retire(ctx, m.size()-keep, func(a age) bool { return time.Since(a.used) > idleTime })
 	}
 }
 
@@ -233,11 +233,11 @@ func (s *Server) renew(ctx context.Context, leads bool) bool {
 	if s.complaint.refusal() != nil {
 		return s.tryLogin(ctx) == nil
 	}
-	for _, k := range s.stocks {
+	for _, m := range s.managers {
 		if !leads {
 			break
 		}
-		if err := k.fill(ctx); err != nil {
+		if err := m.fill(ctx); err != nil {
 			if Code(err) == codeTooManyConnections && !s.short {
 				s.short = true
 				s.log.Warn("postgres has too few free connections for a leader; jobs may pause under load", "error", err,
@@ -247,14 +247,14 @@ func (s *Server) renew(ctx context.Context, leads bool) bool {
 		}
 	}
 	s.short = false
-	if !slices.ContainsFunc(s.stocks, func(k *stock) bool { return k.has(k.old) }) {
+	if !slices.ContainsFunc(s.managers, func(m *poolManager) bool { return m.has(m.old) }) {
 		return true
 	}
-	if !slices.ContainsFunc(s.stocks, func(k *stock) bool { return k.hasOldIdle(ctx) }) || s.tryLogin(ctx) != nil {
+	if !slices.ContainsFunc(s.managers, func(m *poolManager) bool { return m.hasOldIdle(ctx) }) || s.tryLogin(ctx) != nil {
 		return false
 	}
-	for _, k := range s.stocks {
-		k.retire(ctx, 1, k.old)
+	for _, m := range s.managers {
+		m.retire(ctx, 1, m.old)
 	}
 	return true
 }
