@@ -178,6 +178,30 @@ func (v *Views) KeepsLock(ctx context.Context, run uid.Workflow) (bool, error) {
 	return len(rows) > 0 && rows[0].Outcome == 0 && rows[0].Flags&tables.FlagStopping == 0, err
 }
 
+// whyKeeperStays is the reason that a dry run gives for what withoutKeepers leaves out.
+const whyKeeperStays = "it is the keeper of a lock; cancel it without force, which waits for the holders"
+
+// withoutKeepers removes the keepers of locks from the rows of a forced cancellation, and passes each to passOver.
+// A new keeper would grant the lock while it is still held. As with KeepsLock, one that was cancelled before is not spared.
+func (v *Views) withoutKeepers(ctx context.Context, rows []jobRow, passOver func(*jobRow)) (rest []jobRow, err error) {
+	rest = rows[:0]
+	for i := range rows {
+		isKeeper := false
+		if rows[i].Flags&(tables.FlagFlow|tables.FlagStopping) == tables.FlagFlow {
+			isKeeper, err = v.hasKind(ctx, rows[i].Route, builtin.KeeperKind)
+			if err != nil {
+				return nil, err
+			}
+		}
+		if isKeeper {
+			passOver(&rows[i])
+		} else {
+			rest = append(rest, rows[i])
+		}
+	}
+	return rest, nil
+}
+
 // readKeeperKey returns the unique key of a run if that is the keeper of a lock, and otherwise "".
 func (v *Views) readKeeperKey(ctx context.Context, run uid.Workflow) (string, error) {
 	keys, err := v.readDB.KeysOfRuns(ctx, []uid.Workflow{run})

@@ -124,13 +124,19 @@ func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServic
 	graphs := map[uid.Workflow]int64{} // the number of selected jobs of each workflow
 	counts := operationCounts{runs: runSet{}, unfinished: runSet{}, jobsOfGraphs: graphs}
 	var loneFlows []uid.Workflow
-	add := func(rows []jobRow) error {
-		rows, err := v.withoutSharedRuns(ctx, rows, func(r *jobRow) {
+	passOverBecause := func(why string) func(*jobRow) {
+		return func(r *jobRow) {
 			counts.passedOver++
 			if check != nil {
-				check.plan.PassOver(jobIDOf(r), whySharedRunStays, whySharedRunStays)
+				check.plan.PassOver(jobIDOf(r), why, why)
 			}
-		})
+		}
+	}
+	add := func(rows []jobRow) error {
+		rows, err := v.withoutSharedRuns(ctx, rows, passOverBecause(whySharedRunStays))
+		if err == nil && action == heddlev1.Action_ACTION_CANCEL && req.GetForce() {
+			rows, err = v.withoutKeepers(ctx, rows, passOverBecause(whyKeeperStays))
+		}
 		if err != nil {
 			return err
 		}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -13,6 +14,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/sdk/sdklock"
 	"github.com/heddle-io/heddle/sdk/sdkpgx"
@@ -226,6 +229,16 @@ func TestForceDoesNotEndTheKeeperOfAHeldLock(t *testing.T) {
 	keeper := must(p.c.Find(p.ctx, "lock:accounts:42"))
 	if err := keeper.ForceCancel(p.ctx); !errors.Is(err, heddle.ErrRefused) || !strings.Contains(err.Error(), "cancel it without force") {
 		t.Errorf("force: %v", err)
+	}
+	count := viewed(p, heddlev1connect.NewOperationServiceClient(http.DefaultClient, p.addr).Count, &heddlev1.OperationServiceCountRequest{
+		Action: heddlev1.Action_ACTION_CANCEL, Force: true, Selection: &heddlev1.Selection{Filter: &heddlev1.JobFilter{Kind: new("flow:sdklock.keeper")}},
+	})
+	if count.GetJobs() != 0 || count.GetPassedOver() != 1 {
+		t.Errorf("the count of a forced bulk cancellation is %v, want the keeper to be passed over", count)
+	}
+	bulk := p.operated(p.c.CancelJobs(p.ctx, heddle.JobFilter{Kind: "flow:sdklock.keeper"}, heddle.CancelJobsOptions{Force: true}))
+	if bulk.Changed != 0 || bulk.PassedOver != 1 {
+		t.Fatalf("a forced bulk cancellation has changed %d keepers and passed over %d, want 0 and 1", bulk.Changed, bulk.PassedOver)
 	}
 	p.ok(keeper.Cancel(p.ctx))
 	p.ok(keeper.ForceCancel(p.ctx))
