@@ -136,6 +136,42 @@ func TestCampaignGuideTrial(t *testing.T) {
 	}
 }
 
+// The commands are those of the guide's table, which all name the second customer.
+func TestCampaignGuideHelpsOneCustomer(t *testing.T) {
+	t.Parallel()
+	rounds.Usual(t)
+	_, section, _ := strings.Cut(read(t, "campaigns.md"), "\n## Helping one customer")
+	commands := regexp.MustCompile("`(heddle [^`]+)` \\|").FindAllStringSubmatch(section, -1)
+	if len(commands) != 3 {
+		t.Fatalf("the table has %d commands, want those that resend, retry and give up", len(commands))
+	}
+	resend, retry, giveUp := commands[0][1], commands[1][1], commands[2][1]
+	const watch = "heddle watch spring/offers --timeout 2m"
+	inbox := mailtest.ServeInbox(t)
+	s := newGuideShop(t, inbox.Addr)
+	s.sql(`INSERT INTO customers SELECT i, i || '@example.org', 'Kim' FROM generate_series(1, 10) i;
+		UPDATE customers SET email = 'nobody@example.org' WHERE id = 2`)
+	worker := s.start("shop work")
+	s.run("shop start spring", watch)
+
+	s.sql("UPDATE customers SET email = 'bob@example.org' WHERE id = 2")
+	s.run(retry, watch, resend, watch)
+	s.sql("UPDATE customers SET email = 'nobody@example.org' WHERE id = 2")
+	s.run(resend, watch, giveUp, watch)
+	s.terminate(worker)
+	if err := worker.Wait(); err != nil {
+		t.Error(err)
+	}
+
+	got := map[string]int{}
+	for _, raw := range inbox.Mails {
+		got[mailtest.Read(t, raw).Get("To")]++
+	}
+	if len(got) != 10 || len(inbox.Mails) != 11 || got["<bob@example.org>"] != 2 {
+		t.Errorf("the inbox has %v, want two offers for Bob and one for everybody else", got)
+	}
+}
+
 func TestCampaignGuideSurvivesASecondCampaignAndADeploy(t *testing.T) {
 	t.Parallel()
 	rounds.Usual(t)
