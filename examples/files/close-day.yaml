@@ -21,8 +21,6 @@ jobs:
     kind: http
     args:
       url: https://books.example.com/days
-      headers:
-        Idempotency-Key: ${job.id}
       json:
         cents: ${sum.json.cents}
   alarm:
