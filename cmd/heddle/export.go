@@ -23,10 +23,9 @@ func (p *program) exportCommand() *cobra.Command {
 		Use:   "export ID | --flows [WORD...] | --keys [WORD...]",
 		Short: "export a run's status report, idempotency keys, or unfinished flows",
 		Long: `Prints a report with one line for each row of a run's lists (its input tables), including excluded
-rows. Each line has the row's own columns, followed by heddle_status, heddle_attempts, heddle_error,
-heddle_doubt, heddle_job and heddle_list. If the workflow has no lists, the report has one line for
-each job, and heddle_batch names the batches that contain it. If ID is the name of a series, the
-report has one line for each email of each row, and the command also prints totals.
+rows. Each line has the row's own columns, followed by its status and error. If the workflow has no
+lists, the report has one line for each job. If ID is the name of a series, it has one line for each
+email of each row. docs/file-format.md describes the columns.
 
 The format is CSV, or JSON Lines with --output json. In CSV, a cell that a spreadsheet would
 interpret as a formula is prefixed with an apostrophe.

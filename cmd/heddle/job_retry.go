@@ -56,32 +56,20 @@ failed compensation and cleanup. It also omits tolerated failures and all cancel
 
 ` + despiteHelp + `
 
-The jobs that you select in one run are retried together, so no batch finishes between two of them.
-The command splits the retry, and warns you, if you pass more than 100,000 IDs of one run. With
---state or --try-first, it does so if several IDs select more than 10,000 jobs.
-
-Retried jobs wait for unfinished upstream work. A job whose start condition no longer holds, such as
-the rollback of a deploy that has now succeeded, is skipped. To run it anyway, pass its own path or
-ID, or select it with --state skipped. You can also pass the path of a cancelled run's failed
-cleanup job; the run stays cancelled.
+The jobs that you select in one run are retried together, and wait for unfinished upstream work. A
+job whose start condition no longer holds, such as the rollback of a deploy that has now succeeded,
+is skipped. To run it anyway, pass its own path or ID, or select it with --state skipped.
 
 If some of the jobs are emails that may already have been delivered, the command shows how many and
-asks for confirmation; a script needs --yes to send them again. In a terminal, it also asks before
-it reverts a cancellation. It tells you if retrying a failed flow would not repeat any of the
-flow's calls.
+asks for confirmation; a script needs --yes to send them again.
 
 To retry only the failures in a batch that a flow started, pass the path of the batch or of one
 member. This works even after the flow has continued or finished.
 
-If you select several runs of a schedule that does not allow overlap, they are retried one at a
-time.
-
 --from resets flows to an earlier call. The stored results of that call and all later calls are
 discarded, and the flow runs again from there. No undo functions run first. You can reset finished
 flows, even successful ones, and open flows, whose unfinished calls are cancelled. With IDs alone,
-each flow is reset to its first call with exactly that name. With search terms or --state, it is
-reset to its last call with that name; busy flows are skipped, and you get a command that restarts
-only those. In a terminal, the command asks before it repeats work that succeeded.`,
+each flow is reset to its first call with that name; with search terms or --state, to its last.`,
 		Example: `heddle retry 01a28975-77c2 --recommended
 heddle retry 01a28975-77c2 --include-omitted --dry-run
 heddle retry kind:ship error:timeout ended:2h --despite alert

@@ -171,19 +171,23 @@ func (r *reference) markdown() string {
 }
 
 func (r *reference) writeCommand(page *strings.Builder, command commandHelp) {
-	fmt.Fprintf(page, "\n### %s\n\n```sh\n%s\n```\n", command.path, command.example)
+	fmt.Fprintf(page, "\n### %s\n", command.path)
+	if command.example != command.path {
+		fmt.Fprintf(page, "\n```sh\n%s\n```\n", command.example)
+	}
 	if command.arguments != "" {
 		fmt.Fprintf(page, "\nArguments: `%s`\n", command.arguments)
 	}
 	writeText(page, command.text)
-	label, isListedElsewhere := "[Shared flags](#shared-flags)", func(f flagHelp) bool { return slices.Contains(r.sharedFlags, f) }
 	if command.path == "heddle dev" {
-		label, isListedElsewhere = "Flags of [the engine](#heddle-engine-serve) and [the worker](#heddle-worker-run)", r.isFlagOfServer
+		writeFlags(page, slices.DeleteFunc(slices.Clone(command.flags), r.isFlagOfServer))
+		page.WriteString("\nIt also has most flags of [the engine](#heddle-engine-serve) and [the worker](#heddle-worker-run); `--help` lists them.\n")
+		return
 	}
 	var own []flagHelp
 	var names []string
 	for _, f := range command.flags {
-		if isListedElsewhere(f) {
+		if slices.Contains(r.sharedFlags, f) {
 			names = append(names, "`"+f.name+"`")
 		} else {
 			own = append(own, f)
@@ -191,7 +195,7 @@ func (r *reference) writeCommand(page *strings.Builder, command commandHelp) {
 	}
 	writeFlags(page, own)
 	if len(names) > 0 {
-		fmt.Fprintf(page, "\n%s: %s\n", label, strings.Join(names, ", "))
+		fmt.Fprintf(page, "\n[Shared flags](#shared-flags): %s\n", strings.Join(names, ", "))
 	}
 }
 
@@ -211,11 +215,12 @@ func writeFlags(page *strings.Builder, flags []flagHelp) {
 	}
 }
 
-// writeText writes the paragraphs of a help text. What many commands say about ids and search words becomes a link.
+// writeText writes the paragraphs of a help text. What several commands say becomes a link.
 func writeText(page *strings.Builder, text string) {
 	text = strings.NewReplacer(
 		idsOrWordsHelp, "The command accepts [IDs or search terms](cli.md#changing-work).",
 		wordsHelp, "The command accepts [search terms](cli.md#finding-jobs).",
+		despiteHelp, "After an alert or a refund, the command is [refused without --despite](repair-reference.md#refused-repairs).",
 	).Replace(text)
 	for paragraph := range strings.SplitSeq(strings.TrimSpace(text), "\n\n") {
 		if strings.HasPrefix(paragraph, " ") || strings.Contains(paragraph, "\n ") {

@@ -14,7 +14,7 @@ import (
 
 // accessFlags say who may do what.
 func accessFlags(fs *flag.FlagSet, c *engine.Config) {
-	fs.StringVar(&c.Tokens, "tokens", "", "`file` of accepted tokens, created with \"engine token\"; if set, local callers also need a token")
+	fs.StringVar(&c.Tokens, "tokens", "", "`file` of accepted tokens, created with \"heddle token create\"")
 	fs.Func("allow-anonymous", "`role` of callers without a token: viewer, operator or admin; \"serve\" needs this flag, --tokens or --oidc-issuer", func(word string) (err error) {
 		c.Anonymous, err = access.ParseRole(word)
 		return err
