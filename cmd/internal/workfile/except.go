@@ -157,7 +157,7 @@ func (s *suppression) judge(cell cells) (verdict exceptVerdict) {
 	if len(s.lists) == 0 {
 		return verdict
 	}
-	id := cell(s.ID)
+	id := keyedID{cell(s.ID), keyOf(cell(s.ID))}
 	for _, list := range s.lists {
 		verdict.why = cmp.Or(verdict.why, s.whyExcluded(list, id, cell))
 	}
@@ -169,15 +169,29 @@ func (s *suppression) judge(cell cells) (verdict exceptVerdict) {
 	return verdict
 }
 
-func (s *suppression) whyExcluded(list *suppressionList, id string, cell cells) (why string) {
-	if id != "" && list.find(keyOf(id)) {
+// keyedID is a row's ID with its key.
+type keyedID struct {
+	text string
+	key  rows.Digest
+}
+
+// keyOf returns the key of one of the row's addresses, which often is its ID.
+func (id keyedID) keyOf(address string) rows.Digest {
+	if address == id.text {
+		return id.key
+	}
+	return keyOf(address)
+}
+
+func (s *suppression) whyExcluded(list *suppressionList, id keyedID, cell cells) (why string) {
+	if id.text != "" && list.find(id.key) {
 		why = "the id " + rows.ListedInExcept
 	}
 	for _, column := range s.columnsFor(list) {
 		text := cell(column)
 		isListed := column == list.column && text != "" && list.find(valueKeyOf(text))
 		for _, address := range addressesIn(text) {
-			isListed = list.find(keyOf(address)) || isListed
+			isListed = list.find(id.keyOf(address)) || isListed
 		}
 		if isListed && why == "" {
 			why = fmt.Sprintf("the cell in the column %q %s", column, rows.ListedInExcept)
@@ -194,13 +208,13 @@ func (s *suppression) columnsFor(list *suppressionList) []string {
 	return append([]string{list.column}, s.addressColumns...)
 }
 
-func (s *suppression) doubt(list *suppressionList, id string, cell cells) string {
+func (s *suppression) doubt(list *suppressionList, id keyedID, cell cells) string {
 	describe := func(line int32, who string) string {
 		return fmt.Sprintf("%s: line %d has %s, but does not exclude the row; "+
 			"to exclude the row, add its ID to the suppression list on a separate line; to include it, remove that text from the list", list.path, line, who)
 	}
-	if line := list.lineOf(keyOf(id)); line > 0 && id != "" {
-		return describe(line, id)
+	if line := list.lineOf(id.key); line > 0 && id.text != "" {
+		return describe(line, id.text)
 	}
 	if list.column != "" {
 		if line := list.lineOf(valueKeyOf(cell(list.column))); line > 0 {
@@ -209,7 +223,7 @@ func (s *suppression) doubt(list *suppressionList, id string, cell cells) string
 	}
 	for _, column := range slices.Concat(s.columnsFor(list), s.Copies) {
 		for _, address := range addressesIn(cell(column)) {
-			if line := cmp.Or(list.lineOf(keyOf(address)), list.lineOf(keyOf(withoutDomainEnding(address)))); line > 0 {
+			if line := cmp.Or(list.lineOf(id.keyOf(address)), list.lineOf(keyOf(withoutDomainEnding(address)))); line > 0 {
 				return describe(line, fmt.Sprintf("%s (column %q)", address, column))
 			}
 		}

@@ -80,7 +80,8 @@ func (e *Entry) readOnce(ctx context.Context, known *Known, conflicts *conflicts
 	l := listReader{Entry: e, known: known, seen: map[rows.Digest]int32{}, places: map[string]int{}, worker: worker, conflicts: conflicts, inOneLine: e.cellsInOneLine()}
 	e.Rows.numbers, e.Rows.results = l.seen, e.rowResults()
 	l.readOptions, l.spellings = l.options(), map[string]spelling{}
-	for row, err := range readTable(e.Each.File, l.readOptions) {
+	check := func(used map[string]string) error { return e.check(worker, rows.Row{Used: used}) }
+	for row, err := range l.checkAhead(readTable(e.Each.File, l.readOptions), check) {
 		if err == nil {
 			err = errors.Join(ctx.Err(), l.take(row))
 		}
@@ -174,8 +175,9 @@ func (l *listReader) options() table.Options {
 	return o
 }
 
-func (l *listReader) take(from tableRow) error {
-	list, row := l.Rows, l.row(from)
+func (l *listReader) take(next listRow) error {
+	from := next.tableRow
+	list, row := l.Rows, l.row(from, next.used)
 	if from.Hidden && l.Each.hidden == "" {
 		return fmt.Errorf(`%s: %s is hidden, perhaps by a filter; add hidden: skip or hidden: use under "each"`, l.Each.File, from.Where())
 	}
@@ -196,7 +198,7 @@ func (l *listReader) take(from tableRow) error {
 			list.Known++
 			return nil
 		}
-		reason, why = l.judge(from, &row, identity, excepted)
+		reason, why = l.judge(next, &row, identity, excepted)
 	}
 	if reason == "" {
 		line := placeholder.JSON(row)
@@ -311,8 +313,8 @@ func (e *Entry) cellsInOneLine() (refs []*placeholder.Ref) {
 }
 
 // row copies a row. The objects of JSON Lines may bring new columns at any time.
-func (l *listReader) row(from tableRow) rows.Row {
-	row := rows.Row{Number: from.Number, Cells: make([]string, len(l.Rows.Columns))}
+func (l *listReader) row(from tableRow, used map[string]string) rows.Row {
+	row := rows.Row{Number: from.Number, Cells: make([]string, len(l.Rows.Columns)), Used: used}
 	if l.Each.ID != "" {
 		row.ID = original(from, from.Get(l.Each.ID))
 	}
@@ -329,20 +331,29 @@ func (l *listReader) row(from tableRow) rows.Row {
 		}
 		row.Cells[at], taken[at] = original(from, value), true
 	}
-	row.Used = make(map[string]string, len(l.cells))
-	for _, ref := range l.cells {
-		if ref.Shown {
-			row.Used[ref.Cell()] = original(from, from.Shown(ref.Field))
-		} else {
-			row.Used[ref.Cell()] = original(from, from.Get(ref.Field))
-		}
+	for _, column := range l.Rows.Columns { // A corrected template may use any of them.
+		l.addShown(used, from, column)
 	}
-	l.addShown(from, row)
 	return row
 }
 
+// usedCells returns the cells that placeholders name.
+func (l *listReader) usedCells(from tableRow) map[string]string {
+	used := make(map[string]string, len(l.cells))
+	for _, ref := range l.cells {
+		if ref.Shown {
+			used[ref.Cell()] = original(from, from.Shown(ref.Field))
+		} else {
+			used[ref.Cell()] = original(from, from.Get(ref.Field))
+		}
+		l.addShown(used, from, ref.Field)
+	}
+	return used
+}
+
 // judge returns why a row gets no job, as a reason and in words. Both are empty if it gets one.
-func (l *listReader) judge(from tableRow, row *rows.Row, identity rows.Digest, excepted exceptVerdict) (reason, why string) {
+func (l *listReader) judge(next listRow, row *rows.Row, identity rows.Digest, excepted exceptVerdict) (reason, why string) {
+	from := next.tableRow
 	if from.Hidden && l.Each.hidden == "skip" {
 		return rows.Hidden, "the row is hidden"
 	}
@@ -388,7 +399,10 @@ func (l *listReader) judge(from tableRow, row *rows.Row, identity rows.Digest, e
 		return rows.Bad, err.Error()
 	}
 	row.Digest = digestWith(*row, files)
-	if err := cmp.Or(l.checkEarlierJobs(*row), l.check(l.worker, withFiles(*row, files))); err != nil {
+	if !next.isCheckedAhead {
+		next.checkErr = l.check(l.worker, withFiles(*row, files))
+	}
+	if err := cmp.Or(l.checkEarlierJobs(*row), next.checkErr); err != nil {
 		return rows.Bad, err.Error()
 	}
 	reason = rows.Bad

@@ -1,9 +1,6 @@
 package workfile
 
-import (
-	"github.com/heddle-io/heddle/internal/campaign/placeholder"
-	"github.com/heddle-io/heddle/internal/campaign/rows"
-)
+import "github.com/heddle-io/heddle/internal/campaign/placeholder"
 
 // showsCells reports whether the rows of a list get the texts that a workbook shows. See placeholder.ShownKey.
 func (e *Entry) showsCells() bool {
@@ -13,21 +10,13 @@ func (e *Entry) showsCells() bool {
 	return e.Kind == "smtp" || e.isSeriesList()
 }
 
-// addShown adds the texts of a row's formatted cells to its Used. That includes the columns that only a corrected template may use.
-func (l *listReader) addShown(from tableRow, row rows.Row) {
+// addShown adds the text of a formatted cell to a row's Used.
+func (l *listReader) addShown(used map[string]string, from tableRow, column string) {
 	if !l.Rows.ShowsCells {
 		return
 	}
-	add := func(column string) {
-		if value, shown := from.Get(column), from.Shown(column); shown != value && shown != "" {
-			row.Used[placeholder.ShownKey(column, original(from, value))] = shown
-		}
-	}
-	for _, column := range l.Rows.Columns {
-		add(column)
-	}
-	for _, ref := range l.cells { // It may spell its column in another way.
-		add(ref.Field)
+	if value, shown := from.Get(column), from.Shown(column); shown != value && shown != "" {
+		used[placeholder.ShownKey(column, original(from, value))] = shown
 	}
 }
 

@@ -2,7 +2,8 @@ package workfile
 
 import (
 	"bufio"
-	"encoding/json"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
 	"errors"
 	"fmt"
 	"io"
@@ -38,7 +39,8 @@ func (s *spool) reader() func(into any) error {
 	if err := s.out.Flush(); err != nil {
 		return func(any) error { return fmt.Errorf("write the rows to a temporary file: %w", err) }
 	}
-	return json.NewDecoder(bufio.NewReaderSize(io.NewSectionReader(s.file, 0, math.MaxInt64), 64<<10)).Decode
+	lines := jsontext.NewDecoder(bufio.NewReaderSize(io.NewSectionReader(s.file, 0, math.MaxInt64), 64<<10), jsontext.AllowDuplicateNames(true))
+	return func(into any) error { return json.UnmarshalDecode(lines, into) }
 }
 
 func (s *spool) close() {

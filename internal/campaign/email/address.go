@@ -157,6 +157,9 @@ func repairAddress(text string) string {
 	if rest, ok := strings.CutSuffix(text, ">"); ok {
 		text = strings.TrimSpace(rest) + ">"
 	}
+	if !strings.Contains(text, "=?") {
+		return text
+	}
 	return encodedWord.ReplaceAllStringFunc(text, func(word string) string { return strings.ReplaceAll(word, `\`, "=5C") })
 }
 

@@ -43,9 +43,17 @@ func (l Message) AllHeaders(id string, now time.Time) (map[string]string, error)
 	all := map[string]string{
 		"Subject": encodeText(OneLine(l.Subject)), "Date": now.Format(time.RFC1123Z), "Message-Id": id, "Mime-Version": "1.0",
 	}
+	if err := l.addOwnHeaders(all); err != nil {
+		return nil, err
+	}
+	return all, nil
+}
+
+// addOwnHeaders checks and encodes the additional headers.
+func (l Message) addOwnHeaders(all map[string]string) error {
 	for name, value := range l.Headers {
 		if name == "" || strings.ContainsFunc(name, func(r rune) bool { return r <= ' ' || r >= 0x7f || r == ':' }) {
-			return nil, fmt.Errorf("headers: %q is not a valid header name", name)
+			return fmt.Errorf("headers: %q is not a valid header name", name)
 		}
 		key := textproto.CanonicalMIMEHeaderKey(name)
 		value = OneLine(value)
@@ -54,20 +62,20 @@ func (l Message) AllHeaders(id string, now time.Time) (map[string]string, error)
 		case key == "Return-Path": // belongs to the envelope; the last server writes the header
 			continue
 		case key == "Bcc":
-			return nil, fmt.Errorf("headers: all recipients would see %s; set bcc instead", name)
+			return fmt.Errorf("headers: all recipients would see %s; set bcc instead", name)
 		case key == "Mime-Version", strings.HasPrefix(key, "Content-"):
-			return nil, fmt.Errorf("headers: %s is derived from text, html and attachments and cannot be set", name)
+			return fmt.Errorf("headers: %s is derived from text, html and attachments and cannot be set", name)
 		case HoldsAddresses(key):
 			list, err := mail.ParseAddressList(value)
 			if err != nil {
-				return nil, fmt.Errorf("headers: %s: %q: %w", name, value, err)
+				return fmt.Errorf("headers: %s: %q: %w", name, value, err)
 			}
 			if len(list) == 1 {
 				keepParentheses(list[0], value)
 			}
 			for _, a := range list {
 				if err := plainDomain("headers: "+name, a); err != nil {
-					return nil, err
+					return err
 				}
 			}
 			if len(list) > 0 { // else an empty group, such as undisclosed-recipients:;
@@ -85,14 +93,14 @@ func (l Message) AllHeaders(id string, now time.Time) (map[string]string, error)
 			value = encodeWords(key, value)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("headers: %s: %w", name, err)
+			return fmt.Errorf("headers: %s: %w", name, err)
 		}
 		if slices.ContainsFunc(strings.Fields(value), tooLong) {
-			return nil, fmt.Errorf("headers: %s: one of its words has more than %d bytes, which mail servers reject", name, wordLimit)
+			return fmt.Errorf("headers: %s: one of its words has more than %d bytes, which mail servers reject", name, wordLimit)
 		}
 		all[key] = value
 	}
-	return all, nil
+	return nil
 }
 
 // MessageID returns a Message-ID with a unique text and the domain of the sender.
@@ -102,6 +110,9 @@ func MessageID(unique string, from *mail.Address) string {
 
 // OneLine replaces line breaks with spaces.
 func OneLine(s string) string {
+	if !strings.Contains(s, "\n") && !strings.Contains(s, "\r") { // The replacer would copy the text.
+		return s
+	}
 	return lineBreaks.Replace(s)
 }
 

@@ -3,8 +3,6 @@
 // The mailer in sdkmail and the check of workflow files both use it, so they refuse the same messages.
 package email
 
-import "time"
-
 // Message is the arguments of a job of kind smtp.
 type Message struct {
 	From        string            `json:"from,omitempty"` // default: Defaults.From
@@ -34,6 +32,5 @@ func (l Message) Check() error {
 	if _, err := (Defaults{From: "worker@localhost"}).Envelope(l); err != nil {
 		return err
 	}
-	_, err := l.AllHeaders("<id@localhost>", time.Time{})
-	return err
+	return l.addOwnHeaders(map[string]string{})
 }

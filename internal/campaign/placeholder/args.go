@@ -3,6 +3,8 @@ package placeholder
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"slices"
@@ -226,11 +228,11 @@ func JSON(v any) []byte {
 	if text, isText := v.(string); isText && !strings.ContainsFunc(text, needsEscape) { // as most keys and cells are
 		return []byte(`"` + text + `"`)
 	}
-	var b bytes.Buffer
-	e := json.NewEncoder(&b)
-	e.SetEscapeHTML(false)
-	if err := e.Encode(v); err != nil {
+	encoded, err := jsonv2.Marshal(v, jsonOptions)
+	if err != nil {
 		panic(err)
 	}
-	return bytes.TrimSuffix(b.Bytes(), []byte("\n"))
+	return encoded
 }
+
+var jsonOptions = jsonv2.JoinOptions(json.DefaultOptionsV1(), jsontext.EscapeForHTML(false))
