@@ -123,23 +123,26 @@ SELECT (r.ord)::int4 AS ord
 -- name: OpenThen :many
 -- These open jobs, as far as they were there before a snapshot: whether they have
 -- changed since, were released since, and the first start of an attempt that
--- has ended since. Of batches nothing but times is known. error is that of
+-- has ended since. The last two are read only for a changed job. Of batches nothing but times is known. error is that of
 -- the last attempt before the snapshot, if that one failed.
-SELECT (r.ord)::int4 AS ord, (NOT heddle_seen(NULL, j.xmin, CAST(@seen::text AS pg_snapshot)))::bool AS changed,
-       (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = j.released_by
+SELECT (r.ord)::int4 AS ord, j.changed::bool AS changed,
+       (j.changed AND (EXISTS (SELECT FROM finished_jobs f WHERE f.workflow_id = r.id AND f.node = j.released_by
                    AND f.workflow_id BETWEEN @first::uuid AND @last::uuid AND NOT heddle_seen(f.entered, f.xmin, CAST(@seen::text AS pg_snapshot)))
      OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = j.released_by AND b.finished_at > @at::timestamptz)
-     OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = j.batch AND b.started_at > @at::timestamptz))::bool AS released,
+     OR EXISTS (SELECT FROM batches b WHERE b.workflow_id = r.id AND b.node = j.batch AND b.started_at > @at::timestamptz)))::bool AS released,
        (SELECT min(COALESCE(a.started_at, a.finished_at)) FROM attempts a
-         WHERE a.workflow_id = r.id AND a.node = r.node
+         WHERE j.changed AND a.workflow_id = r.id AND a.node = r.node
            AND a.workflow_id BETWEEN @first::uuid AND @last::uuid AND NOT heddle_seen(NULL, a.xmin, CAST(@seen::text AS pg_snapshot)))::timestamptz AS attempted,
        COALESCE((SELECT CASE WHEN a.how IN (1, 2, 5) THEN a.error END FROM attempts a
          WHERE @with_error::bool AND a.workflow_id = r.id AND a.node = r.node
            AND a.workflow_id BETWEEN @first::uuid AND @last::uuid AND heddle_seen(NULL, a.xmin, CAST(@seen::text AS pg_snapshot))
          ORDER BY a.turn DESC LIMIT 1), '')::text AS error
   FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) r
-  JOIN jobs j ON j.workflow_id = ANY(ARRAY[r.id]) AND j.node = r.node
- WHERE heddle_seen(j.entered, j.xmin, CAST(@seen::text AS pg_snapshot));
+ CROSS JOIN LATERAL (SELECT i.released_by, i.batch,
+                            CASE WHEN heddle_seen(NULL, i.xmin, CAST(@seen::text AS pg_snapshot)) THEN false
+                                 WHEN heddle_seen(i.entered, i.xmin, CAST(@seen::text AS pg_snapshot)) THEN true END AS changed
+                       FROM jobs i WHERE i.workflow_id = ANY(ARRAY[r.id]) AND i.node = r.node OFFSET 0) j
+ WHERE j.changed IS NOT NULL;
 
 -- Makes released jobs due. A wait in the queue begins anew; a deadline that
 -- counts from the planned start counts from now, and never ends later (T3). The

@@ -659,18 +659,30 @@ func (q *Queries) OwingFlows(ctx context.Context, ids []uid.Workflow) ([]OwingFl
 }
 
 const resolvedAmong = `-- name: ResolvedAmong :many
-WITH RECURSIVE job AS (
-    SELECT r.id, r.node, coalesce(f.batch, 0) AS batch, f.outcome, f.finished_at, f.started_at
-      FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) r
+WITH RECURSIVE run AS MATERIALIZED (
+    -- actions are the decisions that the run has, own_actions those that may name one of the jobs, and times its repairs.
+    SELECT r.id, r.nodes, d.actions,
+           ARRAY(SELECT w.action FROM unnest(d.actions) w (action)
+                  WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = r.id AND a.action = w.action AND a.node BETWEEN r.lo AND r.hi OFFSET 0)) AS own_actions,
+           ARRAY(SELECT DISTINCT a.at FROM unnest(ARRAY['retry', 'rerun']) w (action)
+                  CROSS JOIN LATERAL (SELECT i.at FROM audit i WHERE i.workflow_id = r.id AND i.action = w.action OFFSET 0) a ORDER BY 1) AS times
+      FROM (SELECT u.id, array_agg(u.node) AS nodes, min(u.node) AS lo, max(u.node) AS hi
+              FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) u GROUP BY u.id) r
+     CROSS JOIN LATERAL (
+        SELECT array_agg(w.action) AS actions FROM unnest(ARRAY['give up', 'dismiss mark', 'cancel', 'force cancel']) w (action)
+         WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = r.id AND a.action = w.action OFFSET 0)) d
+     WHERE d.actions IS NOT NULL
+), job AS (
+    SELECT r.id, n.node, coalesce(f.batch, 0) AS batch, f.outcome, f.finished_at, f.started_at, r.actions, r.own_actions, r.times
+      FROM run r CROSS JOIN unnest(r.nodes) n (node)
      CROSS JOIN LATERAL (SELECT i.batch, i.outcome, i.finished_at, CASE WHEN coalesce(i.flags, 0) & 4096 = 0 THEN i.started_at END AS started_at
-                           FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node = r.node
+                           FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node = n.node
                             AND i.workflow_id BETWEEN $3::uuid AND $4::uuid LIMIT 1) f
      WHERE f.outcome & 6 <> 0
-       AND EXISTS (SELECT FROM audit a WHERE a.workflow_id = r.id AND a.action IN ('give up', 'dismiss mark', 'cancel', 'force cancel') OFFSET 0)
 ), around AS (
-    SELECT DISTINCT j.id, j.batch, j.batch AS node FROM job j
+    SELECT DISTINCT j.id, j.batch, j.batch AS node, j.actions FROM job j
     UNION ALL
-    SELECT o.id, o.batch, n.holder FROM around o CROSS JOIN LATERAL (
+    SELECT o.id, o.batch, n.holder, o.actions FROM around o CROSS JOIN LATERAL (
         SELECT b.parent AS holder FROM batches b WHERE b.workflow_id = o.id AND b.node = o.node
         UNION ALL
         SELECT coalesce(j.batch, 0) FROM jobs j WHERE j.workflow_id = ANY(ARRAY[o.id]) AND j.node = o.node
@@ -678,33 +690,28 @@ WITH RECURSIVE job AS (
         SELECT coalesce(f.batch, 0) FROM finished_jobs f WHERE f.workflow_id = o.id AND f.node = o.node AND f.workflow_id BETWEEN $3::uuid AND $4::uuid
         LIMIT 1) n
      WHERE o.node > 0
-), nested AS (
-    -- This gives each job the nodes around it. A join of job and around would compare every job with every batch.
-    SELECT u.id, u.node, u.outcome, u.finished_at, u.started_at, array_agg(u.holder) FILTER (WHERE u.holder IS NOT NULL) OVER (PARTITION BY u.id, u.batch) AS holders
-      FROM (SELECT j.id, j.batch, j.node, j.outcome, j.finished_at, j.started_at, NULL::int4 AS holder FROM job j
+), decided AS (
+    -- The latest decisions about each job, and about each node around the jobs.
+    SELECT u.id, u.batch, u.node, u.is_job, u.outcome, u.finished_at, u.started_at, u.times, d.settled_at, d.cancelled_at
+      FROM (SELECT j.id, j.batch, j.node, j.own_actions AS actions, true AS is_job, j.outcome, j.finished_at, j.started_at, j.times FROM job j
             UNION ALL
-            SELECT o.id, o.batch, NULL, NULL, NULL, NULL, o.node FROM around o) u
-), repaired AS (
-    -- This gives each job the times at which its run was repaired, in the same way.
-    SELECT u.id, u.node, u.outcome, u.finished_at, u.started_at, u.holders, max(u.times) OVER (PARTITION BY u.id) AS times
-      FROM (SELECT j.id, j.node, j.outcome, j.finished_at, j.started_at, j.holders, NULL::timestamptz[] AS times FROM nested j WHERE j.node IS NOT NULL
-            UNION ALL
-            SELECT r.id, NULL, NULL, NULL, NULL, NULL,
-                   ARRAY(SELECT DISTINCT a.at FROM unnest(ARRAY['retry', 'rerun']) w (action)
-                          CROSS JOIN LATERAL (SELECT i.at FROM audit i WHERE i.workflow_id = r.id AND i.action = w.action OFFSET 0) a ORDER BY 1)
-              FROM (SELECT DISTINCT j.id FROM job j) r) u
+            SELECT o.id, o.batch, o.node, o.actions, false, NULL, NULL, NULL, NULL FROM around o) u
+     CROSS JOIN LATERAL (
+        SELECT max(a.at) FILTER (WHERE w.action IN ('give up', 'dismiss mark')) AS settled_at,
+               max(a.at) FILTER (WHERE w.action IN ('cancel', 'force cancel') AND u.node > 0) AS cancelled_at
+          FROM unnest(u.actions) w (action)
+         CROSS JOIN LATERAL (SELECT i.at FROM audit i WHERE i.workflow_id = u.id AND i.action = w.action AND i.node = u.node OFFSET 0) a) d
 )
-SELECT j.id::uuid AS id, j.node::int4 AS node FROM repaired j
- WHERE j.node IS NOT NULL AND (
-    SELECT d.settled_at > j.finished_at
-           OR CASE WHEN j.outcome = 4 THEN j.started_at <= d.cancelled_at OR width_bucket(d.cancelled_at, j.times) >= width_bucket(j.finished_at, j.times)
-                   ELSE d.cancelled_at > j.finished_at END
-      FROM (SELECT max(a.at) FILTER (WHERE a.action IN ('give up', 'dismiss mark')) AS settled_at,
-                   max(a.at) FILTER (WHERE a.action IN ('cancel', 'force cancel') AND a.node > 0) AS cancelled_at
-              FROM unnest(j.holders || j.node) n (node)
-             CROSS JOIN unnest(ARRAY['give up', 'dismiss mark', 'cancel', 'force cancel']) w (action)
-             -- One lookup for each node and action. With a list of either, Postgres scans all of the run's index entries for each job.
-             CROSS JOIN LATERAL (SELECT i.action, i.node, i.at FROM audit i WHERE i.workflow_id = j.id AND i.action = w.action AND i.node = n.node OFFSET 0) a) d)
+SELECT j.id::uuid AS id, j.node::int4 AS node
+  -- The window gives each job the decisions about the nodes around it. A join would compare every job with every batch.
+  FROM (SELECT d.id, d.node, d.is_job, d.outcome, d.finished_at, d.started_at, d.times,
+               greatest(d.settled_at, max(d.settled_at) FILTER (WHERE NOT d.is_job) OVER siblings) AS settled_at,
+               greatest(d.cancelled_at, max(d.cancelled_at) FILTER (WHERE NOT d.is_job) OVER siblings) AS cancelled_at
+          FROM decided d WINDOW siblings AS (PARTITION BY d.id, d.batch)) j
+ WHERE j.is_job AND (
+    j.settled_at > j.finished_at
+    OR CASE WHEN j.outcome = 4 THEN j.started_at <= j.cancelled_at OR width_bucket(j.cancelled_at, j.times) >= width_bucket(j.finished_at, j.times)
+            ELSE j.cancelled_at > j.finished_at END)
 `
 
 type ResolvedAmongParams struct {
@@ -723,6 +730,7 @@ type ResolvedAmongRow struct {
 // a batch or flow around it, somebody has since given up or dismissed the mark. It also holds if somebody has cancelled such a node
 // other than the root, and the job has ended because of that: it was running then, or the run had no retry or rerun before its end.
 // A failure after that cancel, as of an undo function, is not resolved.
+// Each lookup in audit names one action. With a list of actions or nodes, Postgres scans all of the run's index entries.
 func (q *Queries) ResolvedAmong(ctx context.Context, arg ResolvedAmongParams) ([]ResolvedAmongRow, error) {
 	rows, err := q.db.Query(ctx, resolvedAmong,
 		arg.Ids,
