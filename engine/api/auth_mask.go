@@ -123,9 +123,12 @@ func mayHoldPayload(descriptor protoreflect.MessageDescriptor, enclosing []proto
 	return found
 }
 
-// searchesArgs reports whether a request filters jobs by their arguments. Its response would let
+// searchesArgs reports whether a request filters jobs by their arguments or rows. Its response would let
 // the caller guess hidden arguments.
 func searchesArgs(request any) bool {
+	if nodes, ok := request.(*heddlev1.NodesRequest); ok {
+		return len(nodes.GetRowBatches()) > 0
+	}
 	if filtered, ok := request.(interface{ GetSelection() *heddlev1.Selection }); ok {
 		request = filtered.GetSelection()
 	}

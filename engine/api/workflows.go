@@ -9,6 +9,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/api/wire"
+	"github.com/heddle-io/heddle/internal/campaign/leftout"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 )
@@ -106,6 +107,9 @@ func (s *workflowService) Nodes(ctx context.Context, req *connect.Request[heddle
 	}
 	if err := checkStates(m.GetStates()); err != nil {
 		return nil, err
+	}
+	if n := max(len(m.GetRowKeys()), len(m.GetRowBatches())); n > leftout.MostKeys {
+		return nil, wire.Invalid("row_keys or row_batches", "has %d entries, but at most %d are allowed; make several calls", n, leftout.MostKeys)
 	}
 	batch := dag.NoBatch
 	if m.GetBatch() != "" {

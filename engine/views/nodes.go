@@ -25,6 +25,11 @@ const AllNodes dag.ID = -1
 // Nodes returns a page of a workflow's nodes in the order of their numbers: the direct members of
 // a batch, or all nodes. It includes up to 5,000 edges that lead to those nodes.
 func (v *Views) Nodes(ctx context.Context, id uid.Workflow, batch dag.ID, req *heddlev1.NodesRequest) (*heddlev1.NodesResponse, error) {
+	return v.NodesExcept(ctx, id, batch, req, nil)
+}
+
+// NodesExcept is Nodes for a request that may have row_batches.
+func (v *Views) NodesExcept(ctx context.Context, id uid.Workflow, batch dag.ID, req *heddlev1.NodesRequest, isOther RowFilter) (*heddlev1.NodesResponse, error) {
 	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err
@@ -45,7 +50,11 @@ func (v *Views) Nodes(ctx context.Context, id uid.Workflow, batch dag.ID, req *h
 	if err != nil {
 		return nil, err
 	}
-	resp, err := v.readNodePage(ctx, id, batch, tables.NewStateSet(req.GetStates()), after.Node, size, now)
+	start, omitted, err := v.skipOtherRows(ctx, id, req.GetRowBatches(), isOther, after.Node, size)
+	if err != nil {
+		return nil, fmt.Errorf("nodes of workflow %s: %w", id, err)
+	}
+	resp, err := v.readNodePage(ctx, id, batch, tables.NewStateSet(req.GetStates()), omitted, start, size, now)
 	if err == nil && req.GetWithAttempts() {
 		err = v.showAttemptsOnPage(ctx, id, resp)
 	}
@@ -74,7 +83,7 @@ func jobsThatMayBeUndone(page *heddlev1.NodesResponse) []*heddlev1.Job {
 	})
 }
 
-func (v *Views) readNodePage(ctx context.Context, id uid.Workflow, batch dag.ID, states tables.StateSet, after, size int32, now time.Time) (*heddlev1.NodesResponse, error) {
+func (v *Views) readNodePage(ctx context.Context, id uid.Workflow, batch dag.ID, states tables.StateSet, omitted map[int32]bool, after, size int32, now time.Time) (*heddlev1.NodesResponse, error) {
 	found, more, err := v.nodesBetween(ctx, id, batch, states, after, math.MaxInt32, int(size), now)
 	if err != nil || len(found) == 0 {
 		return &heddlev1.NodesResponse{}, err
@@ -83,6 +92,7 @@ func (v *Views) readNodePage(ctx context.Context, id uid.Workflow, batch dag.ID,
 	if more {
 		resp.NextPageToken = paging.Token(paging.Key{ID: id, Node: found[len(found)-1].number})
 	}
+	found = slices.DeleteFunc(found, func(n nodeRow) bool { return omitted[n.number] })
 	numbers := make([]int32, len(found))
 	for i, n := range found {
 		numbers[i] = n.number

@@ -198,6 +198,7 @@ func TestHiddenPayloads(t *testing.T) {
 	for method, body := range map[string]string{
 		"JobService/List": `{` + guess + `}`, "JobService/Groups": `{"by": "kind", ` + guess + `}`,
 		"OperationService/Count": `{"action": "ACTION_DELETE", "selection": {` + guess + `}}`,
+		"WorkflowService/Nodes":  `{"workflowId": "` + id + `", "rowBatches": [1], "rowKeys": ["guess"]}`,
 	} {
 		if answer := CallJSON(t, base, method, body, "Authorization", header[engine.RoleViewer]); answer["code"] != "permission_denied" {
 			t.Errorf("a viewer searches arguments with %s: %v", method, answer)

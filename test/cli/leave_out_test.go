@@ -229,6 +229,28 @@ func TestLeaveOutFindsTheRunsBehindALargeOne(t *testing.T) {
 	o.want(o.heddle("", "leave-out", "--all", "ann@example.com"), exitDone, "left out: mails/stage-1/ann@", "searched 2 runs")
 }
 
+func TestLeaveOutDoesNotFetchTheRowsOfOthers(t *testing.T) {
+	t.Parallel()
+	o := chainOffice(t)
+	names := make([]string, 3000)
+	for i := range names {
+		names[i] = fmt.Sprint("reader", i)
+	}
+	o.write("people.csv", people(names...))
+	id := o.id(o.write("large.yaml", staged("large", byEmail, "")))
+	corrected := id + "/mails/stage-3/reader1700@example.com"
+	o.want(o.heddle("", "cancel", corrected), exitDone)
+	o.want(o.heddle("", "retry", corrected, "--set", "email=zoe@example.com"), exitDone)
+
+	for who, want := range map[string]string{"READER1200": "left out: mails/stage-3/reader1200@", "zoe": "left out: mails/stage-3/reader1700@"} {
+		got := o.heddle("", "leave-out", id, who+"@example.com", "--verbose")
+		o.want(got, exitDone, want)
+		if pages := strings.Count(got.err, "WorkflowService/Nodes"); pages > 4 {
+			t.Errorf("the search for %s has fetched %d pages, want the first, the last, and those of that row and the corrected one:\n%s", who, pages, got.err)
+		}
+	}
+}
+
 func TestDropRows(t *testing.T) {
 	t.Parallel()
 	o := chainOffice(t)

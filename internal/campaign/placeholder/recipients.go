@@ -27,6 +27,19 @@ func (r Recipient) OfRow() bool {
 	return slices.ContainsFunc(r.address.Refs(), func(ref *Ref) bool { return ref.Source == Row })
 }
 
+// IsCell reports whether the address is one unchanged cell, perhaps in angle brackets.
+func (r Recipient) IsCell() bool {
+	text := r.address
+	if len(text) == 3 && text[0].Literal == "<" && text[2].Literal == ">" {
+		text = text[1:2]
+	}
+	if len(text) != 1 || text[0].Ref == nil {
+		return false
+	}
+	ref := text[0].Ref
+	return ref.Source == Row && ref.Or == "" && !ref.URL && !ref.Lines
+}
+
 // Address returns the address, perhaps in angle brackets. known is false if only a running job can tell it.
 func (r Recipient) Address(values Values) (address string, known bool) {
 	address, known, err := r.address.join(plain, values)

@@ -15,6 +15,7 @@ import (
 
 	"connectrpc.com/connect"
 
+	"github.com/heddle-io/heddle/internal/campaign/leftout"
 	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	"github.com/heddle-io/heddle/internal/campaign/rows"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -204,6 +205,11 @@ func recordOf(job *heddlev1.Job) (record rows.Record, err error) {
 // Each calls a function with each row, in the order of its list, and with each job that is not a row. With
 // doubts, it also reads the earlier attempts of jobs that have had several.
 func (r *Run) Each(ctx context.Context, doubts bool, do func(Line) error) error {
+	return r.scanFor(ctx, nil, doubts, do)
+}
+
+// scanFor is Each, but lets the engine omit rows that are certainly not for one of the people, if there are any.
+func (r *Run) scanFor(ctx context.Context, people []string, doubts bool, do func(Line) error) error {
 	s := scan{Run: r, doubts: doubts, do: do, lists: map[int32]*List{}, records: map[*List][]int32{}, replaced: map[string]bool{}}
 	for _, l := range r.Lists {
 		s.lists[l.Batch.GetNode()] = l
@@ -214,6 +220,8 @@ func (r *Run) Each(ctx context.Context, doubts bool, do func(Line) error) error 
 		}
 	}
 	req := &heddlev1.NodesRequest{WorkflowId: r.ID, PageSize: 500, WithAttempts: true, WithoutArgs: true}
+	req.RowKeys, req.RowBatches = s.rowFilter(people)
+	s.omitsRows = len(req.GetRowBatches()) > 0
 	for more := true; more; more = req.GetPageToken() != "" {
 		page, err := call(ctx, r, r.Workflows.Nodes, req)
 		if err != nil {
@@ -270,6 +278,8 @@ type scan struct {
 	doubts bool
 	do     func(Line) error
 	lists  map[int32]*List // by the batches in them
+	// omitsRows is set if the engine may omit the rows of other people.
+	omitsRows bool
 
 	list    *List             // that the scan is in
 	records map[*List][]int32 // the numbers of the jobs with rows that were left out, until they are read
@@ -280,10 +290,31 @@ type scan struct {
 	nodesWithAttempts []int32
 }
 
+// rowFilter returns the keys of some people, and the batches in which the engine can tell which rows may be theirs. A handler of
+// the user's own may add any job to its batch, so that holds only for the built-in kinds.
+func (s *scan) rowFilter(people []string) (keys []string, batches []int32) {
+	keys = rows.SearchKeys(people)
+	keySet := rows.KeySet(keys)
+	for batch, l := range s.lists {
+		if kind := l.List.Kind; kind == "http" || kind == "exec" || (kind == "smtp" && s.mailingOf(l).ReachesOnlyByCells(keySet)) {
+			batches = append(batches, batch)
+		}
+	}
+	if len(keys) == 0 || len(batches) == 0 || max(len(keys), len(batches)) > leftout.MostKeys {
+		return nil, nil
+	}
+	return keys, batches
+}
+
 func (s *scan) take(ctx context.Context, job *heddlev1.Job) error {
 	list := s.lists[job.GetBatch()]
 	if list != nil && job.GetBatch() == list.Batch.GetNode() && strings.HasPrefix(job.GetName(), rows.LeftOutRecord) {
 		s.records[list] = append(s.records[list], job.GetNode())
+		if s.omitsRows { // No row may follow, but the lists keep their order.
+			if err := s.enter(ctx, list); err != nil {
+				return err
+			}
+		}
 	}
 	line := Line{Job: job, Status: statusOf(job), Error: job.GetError()}
 	row, ok := rows.RowOf(job.GetOptions().GetHeaders())

@@ -33,7 +33,7 @@ type Correction struct {
 }
 
 // CheckNewArgs checks the recipients in the arguments that a retry or rerun would give to a job of the run. It returns an
-// *ExcludedError if one of them was excluded. It loads the run itself, and reads all its rows if a row gets a new address.
+// *ExcludedError if one of them was excluded. It loads the run itself, and searches its rows if a row gets a new address.
 func (r *Run) CheckNewArgs(ctx context.Context, job *heddlev1.Job, args []byte) (c Correction, err error) {
 	var mailing *rows.Mailing
 	if alone := mailing.OfArgs(args); job.GetKind() != "smtp" || (len(alone.Own) == 0 && !alone.Unknown) {
@@ -72,7 +72,7 @@ func (r *Run) CheckNewArgs(ctx context.Context, job *heddlev1.Job, args []byte) 
 	if len(c.Added) == 0 {
 		return c, nil
 	}
-	err = r.Each(ctx, false, func(line Line) error { return r.compareWithRow(ctx, &c, line) })
+	err = r.scanFor(ctx, c.Added, false, func(line Line) error { return r.compareWithRow(ctx, &c, line) })
 	return c, err
 }
 

@@ -113,7 +113,7 @@ func (s *Search) respellNumbers(ctx context.Context, people []string) error {
 	if len(spellings) == 0 {
 		return nil
 	}
-	err := s.run.Each(ctx, false, func(line Line) error {
+	err := s.run.scanFor(ctx, people, false, func(line Line) error {
 		plain := rows.PlainNumber(line.Row.ID)
 		id := rows.Identity(line.Row.ID)
 		known, isAsked := spellings[plain]
@@ -141,7 +141,7 @@ func (s *Search) scan(ctx context.Context) error {
 			s.Unread = append(s.Unread, reader.Batch.GetPath())
 		}
 	}
-	return s.run.Each(ctx, false, func(line Line) error { return s.examineLine(ctx, line) })
+	return s.run.scanFor(ctx, s.keyed, false, func(line Line) error { return s.examineLine(ctx, line) })
 }
 
 // covers reports whether a job lies in the part of the run that is searched.

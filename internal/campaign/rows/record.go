@@ -5,6 +5,7 @@ package rows
 import (
 	"crypto/sha256"
 	"encoding/json"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"slices"
@@ -133,7 +134,7 @@ func (r Row) Headers() map[string]string {
 // RowOf returns the row in the headers of a job, and whether there is one.
 func RowOf(headers map[string]string) (row Row, ok bool) {
 	text := payload.JoinHeader(rowHeader, headers)
-	ok = text != nil && json.Unmarshal(text, &row) == nil
+	ok = text != nil && jsonv2.Unmarshal(text, &row) == nil
 	return row, ok
 }
 

@@ -2734,7 +2734,11 @@ type NodesRequest struct {
 	// Also return the earlier attempts of the jobs.
 	WithAttempts bool `protobuf:"varint,6,opt,name=with_attempts,json=withAttempts,proto3" json:"with_attempts,omitempty"`
 	// Omit Job.args_start, which makes a page faster.
-	WithoutArgs   bool `protobuf:"varint,7,opt,name=without_args,json=withoutArgs,proto3" json:"without_args,omitempty"`
+	WithoutArgs bool `protobuf:"varint,7,opt,name=without_args,json=withoutArgs,proto3" json:"without_args,omitempty"`
+	// For `heddle leave-out`: omit the rows of workflow files that are in these batches, unless they may be for one of the people
+	// whose hashes are in `row_keys` (at most 10,000). Batches may then be missing too, and a page can be empty although more follow.
+	RowBatches    []int32  `protobuf:"varint,8,rep,packed,name=row_batches,json=rowBatches,proto3" json:"row_batches,omitempty"`
+	RowKeys       []string `protobuf:"bytes,9,rep,name=row_keys,json=rowKeys,proto3" json:"row_keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2816,6 +2820,20 @@ func (x *NodesRequest) GetWithoutArgs() bool {
 		return x.WithoutArgs
 	}
 	return false
+}
+
+func (x *NodesRequest) GetRowBatches() []int32 {
+	if x != nil {
+		return x.RowBatches
+	}
+	return nil
+}
+
+func (x *NodesRequest) GetRowKeys() []string {
+	if x != nil {
+		return x.RowKeys
+	}
+	return nil
 }
 
 type NodesResponse struct {
@@ -6527,7 +6545,7 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\fListResponse\x121\n" +
 	"\tworkflows\x18\x01 \x03(\v2\x13.heddle.v1.WorkflowR\tworkflows\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12D\n" +
-	"\x10searched_back_to\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x0esearchedBackTo\"\xf3\x01\n" +
+	"\x10searched_back_to\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\x0esearchedBackTo\"\xaf\x02\n" +
 	"\fNodesRequest\x12\x1f\n" +
 	"\vworkflow_id\x18\x01 \x01(\tR\n" +
 	"workflowId\x12\x14\n" +
@@ -6537,7 +6555,10 @@ const file_heddle_v1_workflow_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\x05 \x01(\tR\tpageToken\x12#\n" +
 	"\rwith_attempts\x18\x06 \x01(\bR\fwithAttempts\x12!\n" +
-	"\fwithout_args\x18\a \x01(\bR\vwithoutArgs\"\xde\x01\n" +
+	"\fwithout_args\x18\a \x01(\bR\vwithoutArgs\x12\x1f\n" +
+	"\vrow_batches\x18\b \x03(\x05R\n" +
+	"rowBatches\x12\x19\n" +
+	"\brow_keys\x18\t \x03(\tR\arowKeys\"\xde\x01\n" +
 	"\rNodesResponse\x12\"\n" +
 	"\x04jobs\x18\x01 \x03(\v2\x0e.heddle.v1.JobR\x04jobs\x12*\n" +
 	"\abatches\x18\x02 \x03(\v2\x10.heddle.v1.BatchR\abatches\x12%\n" +

@@ -2100,6 +2100,12 @@ export interface NodesRequest {
   withAttempts?: boolean;
   /** Omit Job.args_start, which makes a page faster. */
   withoutArgs?: boolean;
+  /**
+   * For `heddle leave-out`: omit the rows of workflow files that are in these batches, unless they may be for one of the people
+   * whose hashes are in `row_keys` (at most 10,000). Batches may then be missing too, and a page can be empty although more follow.
+   */
+  rowBatches?: number[];
+  rowKeys?: string[];
 }
 
 export interface NodesResponse {
