@@ -65,7 +65,7 @@ func (g *Group) lockForAdd() *Group {
 		g.builder.mu.Lock()
 	}
 	if g.builder.checkMayAdd != nil && len(g.builder.errs) == 0 {
-		g.builder.addError(g.location(), g.builder.checkMayAdd())
+		g.builder.addError(g, g.builder.checkMayAdd())
 	}
 	return g
 }
@@ -111,9 +111,9 @@ func (b *builder) close(ctx context.Context, c *Client) {
 }
 
 // addError records a mistake with its location. It does nothing if err is nil.
-func (b *builder) addError(where string, err error) {
+func (b *builder) addError(where interface{ location() string }, err error) {
 	if err != nil {
-		b.errs = append(b.errs, withLocation(where, err))
+		b.errs = append(b.errs, withLocation(where.location(), err))
 	}
 }
 

@@ -216,6 +216,9 @@ func (o *JobOptions) check() error {
 			errs = append(errs, err)
 		}
 	}
+	if cmp.Or(errs...) == nil { // Join would move the list to the heap, for every job of a graph
+		return nil
+	}
 	return errors.Join(errs...)
 }
 

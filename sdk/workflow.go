@@ -32,13 +32,13 @@ func NewWorkflow(name string, opts ...WorkflowOptions) *Workflow {
 	w.builder = &builder{}
 	w.Group.isWorkflow = true
 	w.opts = overlay.Merged(opts)
-	w.builder.addError("workflow", checkName("name", name))
-	w.builder.addError("workflow", w.opts.Tolerance.check())
-	w.builder.addError("workflow", checkPriority(w.opts.Priority))
-	w.builder.addError("workflow", checkHeaders(w.opts.Headers))
-	w.builder.addError("workflow", checkTags(w.opts.Tags))
-	w.builder.addError("workflow", (&resource.Lane{Tenant: w.opts.Tenant}).Check())
-	w.builder.addError("workflow", checkRunAt(w.opts.RunAt))
+	w.builder.addError(&w.Group, checkName("name", name))
+	w.builder.addError(&w.Group, w.opts.Tolerance.check())
+	w.builder.addError(&w.Group, checkPriority(w.opts.Priority))
+	w.builder.addError(&w.Group, checkHeaders(w.opts.Headers))
+	w.builder.addError(&w.Group, checkTags(w.opts.Tags))
+	w.builder.addError(&w.Group, (&resource.Lane{Tenant: w.opts.Tenant}).Check())
+	w.builder.addError(&w.Group, checkRunAt(w.opts.RunAt))
 	w.builder.runAt = w.opts.RunAt
 	return w
 }
@@ -160,11 +160,11 @@ func (g *Group) addJob(job Job) *Node {
 		n.name = job.opts.Name
 	}
 	if err := job.check(); err != nil {
-		g.builder.addError(n.location(), err)
+		g.builder.addError(n, err)
 		return n
 	}
 	g.claimName(n)
-	g.builder.addError(n.location(), errors.Join(job.opts.check(), job.opts.uniqueOptions().checkInGraph()))
+	g.builder.addError(n, errors.Join(job.opts.check(), job.opts.uniqueOptions().checkInGraph()))
 	return n
 }
 
@@ -185,9 +185,9 @@ func (g *Group) AddFrom(producer Job) {
 	n := g.addJob(producer)
 	switch {
 	case producer.isFlow:
-		g.builder.addError(n.location(), errors.New("AddFrom needs a plain job, but this is a flow; use a job that fills the batch with Then or AddNow, or add the flow with Add"))
+		g.builder.addError(n, errors.New("AddFrom needs a plain job, but this is a flow; use a job that fills the batch with Then or AddNow, or add the flow with Add"))
 	case producer.wait != nil:
-		g.builder.addError(n.location(), errors.New("AddFrom needs a plain job, but this is a wait node, which has no handler that could add jobs to the batch; add it with Add"))
+		g.builder.addError(n, errors.New("AddFrom needs a plain job, but this is a wait node, which has no handler that could add jobs to the batch; add it with Add"))
 	default:
 		n.producer = true
 	}
@@ -231,7 +231,7 @@ func (g *Group) addSequence(jobs iter.Seq2[Job, error]) {
 		return
 	}
 	if err != nil {
-		g.builder.addError(g.location(), err)
+		g.builder.addError(g, err)
 		return
 	}
 	g.builder.sequences = append(g.builder.sequences, s)
@@ -248,8 +248,8 @@ func (g *Group) Batch(name string, opts ...BatchOptions) *Batch {
 	b.Group.node = b.batchNode
 	b.batchNode.batch = overlay.Merged(opts)
 	g.claimName(b.batchNode)
-	g.builder.addError(b.batchNode.location(), checkName("name", name))
-	g.builder.addError(b.batchNode.location(), b.batchNode.batch.check())
+	g.builder.addError(b.batchNode, checkName("name", name))
+	g.builder.addError(b.batchNode, b.batchNode.batch.check())
 	return b
 }
 
@@ -266,7 +266,7 @@ func (g *Group) claimName(n *Node) {
 		return
 	}
 	if _, taken := g.names[n.name]; taken {
-		g.builder.addError(g.location(), fmt.Errorf("two nodes are named %q; names must be unique within a batch", n.name))
+		g.builder.addError(g, fmt.Errorf("two nodes are named %q; names must be unique within a batch", n.name))
 		return
 	}
 	if g.names == nil {
@@ -333,14 +333,14 @@ func (n *Node) addParents(j joinRule, count int, parents []Parent) {
 	defer n.builder.mu.Unlock()
 	switch {
 	case len(parents) == 0 && j != joinAll:
-		n.builder.addError(n.location(), errors.New("AfterAny and AfterAtLeast need at least one parent"))
+		n.builder.addError(n, errors.New("AfterAny and AfterAtLeast need at least one parent"))
 		return
 	case n.join != joinNone && (n.join != j || j == joinAtLeast):
-		n.builder.addError(n.location(), errors.New("a node cannot mix After, AfterAny and AfterAtLeast, or use AfterAtLeast twice; "+
+		n.builder.addError(n, errors.New("a node cannot mix After, AfterAny and AfterAtLeast, or use AfterAtLeast twice; "+
 			"to combine two conditions, add an empty batch that waits for the first condition, and make the node depend on that batch"))
 		return
 	case j == joinAtLeast && (count < 1 || count > len(parents)):
-		n.builder.addError(n.location(), fmt.Errorf("AfterAtLeast(%d) of %d parents: must be 1 to %d", count, len(parents), len(parents)))
+		n.builder.addError(n, fmt.Errorf("AfterAtLeast(%d) of %d parents: must be 1 to %d", count, len(parents), len(parents)))
 		return
 	}
 	n.join = j
@@ -352,7 +352,7 @@ func (n *Node) addParents(j joinRule, count int, parents []Parent) {
 
 func (n *Node) addParent(p Parent) {
 	if p == nil {
-		n.builder.addError(n.location(), errors.New("nil parent"))
+		n.builder.addError(n, errors.New("nil parent"))
 		return
 	}
 	if b, ok := p.(*Batch); ok && b == nil {
@@ -361,13 +361,13 @@ func (n *Node) addParent(p Parent) {
 	c := p.condition()
 	switch {
 	case c.node == nil && c.path == "":
-		n.builder.addError(n.location(), errors.New("one of the parents is empty; pass a node, a batch, or a condition from On or Existing"))
+		n.builder.addError(n, errors.New("one of the parents is empty; pass a node, a batch, or a condition from On or Existing"))
 	case c.on == 0 || c.on&^Always != 0:
-		n.builder.addError(n.location(), fmt.Errorf("set of outcomes %d: must be 1 to %d; combine constants such as Succeeded and Failed", c.on, Always))
+		n.builder.addError(n, fmt.Errorf("set of outcomes %d: must be 1 to %d; combine constants such as Succeeded and Failed", c.on, Always))
 	case c.node == nil && !n.builder.allowsExisting:
-		n.builder.addError(n.location(), fmt.Errorf("parent %q: Existing only works for nodes that are appended to a submitted workflow; in a new workflow, pass the parent node itself", c.path))
+		n.builder.addError(n, fmt.Errorf("parent %q: Existing only works for nodes that are appended to a submitted workflow; in a new workflow, pass the parent node itself", c.path))
 	case c.node != nil && c.node.builder != n.builder:
-		n.builder.addError(n.location(), fmt.Errorf("parent %s belongs to another graph; to depend on a node of a submitted workflow, use Run.Append with Existing, or wait for the node with Ended", c.node.location()))
+		n.builder.addError(n, fmt.Errorf("parent %s belongs to another graph; to depend on a node of a submitted workflow, use Run.Append with Existing, or wait for the node with Ended", c.node.location()))
 	default:
 		n.parents = append(n.parents, c)
 		if c.node != nil {
