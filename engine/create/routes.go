@@ -3,6 +3,7 @@ package create
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/heddle-io/heddle/engine/model"
 	"github.com/heddle-io/heddle/engine/tables"
@@ -17,6 +18,7 @@ const DefaultQueue = "default"
 // RoutesOf appends the routes of the jobs among nodes to routes, where a route may then occur more than once. It refuses
 // invalid queues and kinds, and nodes that are not either a job or a batch. first is the number of nodes[0] in errors.
 func RoutesOf(routes []Route, first int32, nodes []model.NewNode) ([]Route, error) {
+	const recentRoutes = 8 // the stages of a pipeline's items repeat
 	for i := range nodes {
 		n := &nodes[i]
 		if (n.Job == nil) == (n.Batch == nil) {
@@ -29,7 +31,7 @@ func RoutesOf(routes []Route, first int32, nodes []model.NewNode) ([]Route, erro
 		if route.Queue == "" {
 			route.Queue = DefaultQueue
 		}
-		if len(routes) > 0 && routes[len(routes)-1] == route {
+		if slices.Contains(routes[max(0, len(routes)-recentRoutes):], route) {
 			continue
 		}
 		err := errors.Join(tables.CheckText("kind", route.Kind, tables.MaxNameBytes), tables.CheckText("queue", route.Queue, tables.MaxNameBytes))

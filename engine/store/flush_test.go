@@ -385,6 +385,18 @@ func TestFlushReturnedGraph(t *testing.T) {
 		bad.Then, unknown.Then = nil, nil
 		mustFlush(t, s, reign, bad, unknown)
 	})
+	t.Run("with a cycle is refused", func(t *testing.T) {
+		row := submitOne(t, s, graphOf([]model.NewNode{job("a"), job("b")})).Ready[0]
+		f := finish(row, model.EndSucceeded)
+		f.Then = &model.Chunk{Nodes: []model.NewNode{job("x"), job("y")}, Edges: []dag.Edge{{Parent: -1, Child: -2}, {Parent: -2, Child: -1}}}
+		answers, _, err := s.Flush(ctx, reign, []model.Finish{f})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, isCycle := errors.AsType[*dag.CycleError](answers[0].Err); !isCycle || !errors.Is(answers[0].Err, model.ErrInvalid) || jobs(row.Job.Workflow) != 2 {
+			t.Errorf("%+v, %d open nodes", answers, jobs(row.Job.Workflow))
+		}
+	})
 	t.Run("several into one workflow", func(t *testing.T) {
 		out := submitOne(t, s, graphOf([]model.NewNode{job("a"), job("b"), job("c")}))
 		var items []model.Finish

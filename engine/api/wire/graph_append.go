@@ -14,6 +14,7 @@ func (l Limits) Then(graph *heddlev1.Graph) (*model.Chunk, error) {
 // Append checks and converts a graph that is added to a workflow. In the result, the new nodes are
 // -1, -2, ... in depth-first order, and existing nodes have their own numbers. findExisting returns
 // the existing node at a path. If it is nil, the graph can name such nodes only by number.
+// The store checks the graph as a whole, such as for cycles, when it gives the nodes their numbers.
 func (l Limits) Append(graph *heddlev1.Graph, findExisting func(path string) (dag.ID, error)) (*model.Chunk, error) {
 	if len(graph.GetNodes()) == 0 {
 		return nil, Invalid("nodes", "is empty")
@@ -48,9 +49,6 @@ func (l Limits) Append(graph *heddlev1.Graph, findExisting func(path string) (da
 		if edge.Parent < 0 {
 			nodes[-edge.Parent-1].Children++
 		}
-	}
-	if err := validateAppendedGraph(nodes, edges); err != nil {
-		return nil, err
 	}
 	parts, err := convertParts(graph.GetParts(), order)
 	if err != nil {

@@ -82,9 +82,4 @@ func TestAppendRefuses(t *testing.T) {
 		func(string) (dag.ID, error) { return 0, away }); !errors.Is(err, away) {
 		t.Errorf("got %v", err)
 	}
-	var cycle *dag.CycleError
-	if _, err := DefaultLimits().Then(parseGraph(t, `{"nodes":[{"job":{"kind":"a"}},{"job":{"kind":"a"}}],
-		"edges":[{"parent":-1,"child":-2},{"parent":-2,"child":-1},{"parent":4,"child":-1}]}`)); !errors.As(err, &cycle) {
-		t.Errorf("got %v, want a cycle", err)
-	}
 }
