@@ -50,7 +50,7 @@ func TestWindowIsBounded(t *testing.T) {
 	for i := range rows { // the last first
 		r.ready(rows[len(rows)-1-i])
 	}
-	if n := r.d.Stats().Rows; n != 10 {
+	if n := r.d.Stats().Rows; n != 10*maxWindowGrowth {
 		t.Fatalf("%d rows are kept", n)
 	}
 	var got []Row

@@ -189,15 +189,21 @@ func (d *Dispatcher) dropStream(s *stream) {
 	d.forgetLaneIfUnused(s.lane)
 }
 
-// windowLimit returns how many rows each stream may keep.
-func (d *Dispatcher) windowLimit() int {
-	equalPart := d.config.MaxRows / max(1, len(d.streamList))
-	return min(d.config.Window, max(equalPart, minWindow))
+// maxWindowGrowth is how many times Config.Window a stream may keep. Reads do not fill it that far, but a row that a commit
+// has passed on would have to be read again if it were dropped. The limit keeps changes in the middle of a window cheap.
+const maxWindowGrowth = 4
+
+// windowLimit returns up to how many rows a read fills a window.
+func (d *Dispatcher) windowLimit() int { return min(d.config.Window, d.rowsPerStream()) }
+
+// rowsPerStream returns each stream's part of Config.MaxRows.
+func (d *Dispatcher) rowsPerStream() int {
+	return max(d.config.MaxRows/max(1, len(d.streamList)), minWindow)
 }
 
 // trimWindow drops the last rows of a window that is too long, and moves the cursor back in front of them.
 func (d *Dispatcher) trimWindow(s *stream) {
-	if limit := d.windowLimit(); s.window.len() > limit {
+	if limit := min(maxWindowGrowth*d.config.Window, d.rowsPerStream()); s.window.len() > limit {
 		for s.window.len() > limit {
 			d.dropLastRow(s)
 		}
