@@ -1,5 +1,6 @@
 -- The mailboxes of flows. Whoever writes holds the lock of the flow, as in flows.sql.
 -- Unread messages lie under heddle_mailbox(run, node), and all others under the id of their run.
+-- The statements that run for every message inline that function, because calling it costs more than its lookup.
 -- A signal is written as a range from its oldest message on. With "=", the planner may take the primary key, and walk
 -- through the messages of all other signals.
 
@@ -12,7 +13,7 @@ SELECT a.ord, t.id AS run, s.scope, k.work,
        (coalesce(j.flags, f.flags, 0) & FlagFlow())::int4 AS flags, (j.node IS NOT NULL)::bool AS open, (f.node IS NOT NULL)::bool AS ended,
        (w.id IS NOT NULL)::bool AS graph,
        (CASE WHEN a.node = 0 AND w.flags & FlagFlow() = 0 AND heddle_is_job_after_run(t.id) THEN FlagFlow() ELSE coalesce(w.flags, 0) & FlagFlow() END)::int4 AS graph_flags,
-       heddle_mailbox_run(m.workflow_id)::uuid AS posted_to
+       (CASE WHEN m.workflow_id IS NOT NULL THEN heddle_mailbox_run(m.workflow_id) END)::uuid AS posted_to
   FROM (SELECT unnest(@ords::int4[])::int4 AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@keys::text[]) AS key,
                unnest(@signals::text[]) AS signal, unnest(@messages::text[]) AS message) a
   LEFT JOIN unique_keys k ON a.key <> '' AND k.key = a.key
@@ -30,7 +31,8 @@ SELECT a.ord, t.id AS run, s.scope, k.work,
 
 -- name: MailboxSizes :many
 SELECT (r.id)::uuid AS id, (r.node)::int4 AS node, b.signal, b.messages, b.bytes
-  FROM (SELECT a.id, a.node, heddle_mailbox(a.id, a.node) AS box FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) a OFFSET 0) r
+  FROM (SELECT a.id, a.node, coalesce((SELECT x.mailbox FROM flows x WHERE x.workflow_id = a.id AND x.node = a.node), a.id) AS box
+          FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) a OFFSET 0) r
   JOIN mailboxes b ON b.workflow_id = ANY(ARRAY[r.box]) AND b.node = r.node;
 
 -- name: LockedRuns :many
@@ -45,7 +47,8 @@ SELECT (r.id)::uuid AS id FROM (SELECT unnest(@ids::uuid[]) AS id) r
 -- A route of 0 says that the message starts no run.
 INSERT INTO messages (workflow_id, node, size, signal, scope, id, sent_by, body, follows_key,
                       start, start_route, start_priority, start_attempts, start_at, start_key, start_opts, headers, typed)
-SELECT heddle_mailbox(r.workflow_id, r.node), r.node, octet_length(r.body), r.signal, r.scope, r.id, r.sent_by, r.body, r.follows_key,
+SELECT coalesce((SELECT x.mailbox FROM flows x WHERE x.workflow_id = r.workflow_id AND x.node = r.node), r.workflow_id),
+       r.node, octet_length(r.body), r.signal, r.scope, r.id, r.sent_by, r.body, r.follows_key,
        r.start, nullif(r.route, 0), nullif(r.priority, 0), nullif(r.attempts, 0), r.run_at, nullif(r.key, ''), r.opts, r.headers, r.typed
   FROM (SELECT unnest(@workflow_ids::uuid[]) AS workflow_id, unnest(@nodes::int4[]) AS node, unnest(@signals::text[]) AS signal, unnest(@scopes::text[]) AS scope,
                unnest(@ids::text[]) AS id, unnest(@senders::text[]) AS sent_by, unnest(@bodies::bytea[]) AS body, unnest(@follow_keys::bool[]) AS follows_key,
@@ -55,7 +58,7 @@ SELECT heddle_mailbox(r.workflow_id, r.node), r.node, octet_length(r.body), r.si
 
 -- name: TakeMessages :exec
 UPDATE messages m SET workflow_id = r.id, taken_by = r.place, stays_open = r.stays_open, start = NULL, start_route = NULL, start_opts = NULL, follows_key = false
-  FROM (SELECT a.*, heddle_mailbox(a.id, a.node) AS box
+  FROM (SELECT a.*, coalesce((SELECT x.mailbox FROM flows x WHERE x.workflow_id = a.id AND x.node = a.node), a.id) AS box
           FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@numbers::int8[]) AS number, unnest(@places::int4[]) AS place,
                        unnest(@stay_open::bool[]) AS stays_open) a OFFSET 0) r
  WHERE m.workflow_id = ANY(ARRAY[r.box]) AND m.node = r.node AND m.number = r.number AND m.taken_by + 0 IS NULL;
@@ -82,7 +85,7 @@ UPDATE messages m SET start = NULL, start_route = NULL, start_opts = NULL, follo
 -- name: HaveMail :many
 -- Which of these flows have an unread message of the signal, apart from those that are being taken.
 SELECT (r.ord)::int4 AS ord
-  FROM (SELECT a.*, heddle_mailbox(a.id, a.node) AS box
+  FROM (SELECT a.*, coalesce((SELECT x.mailbox FROM flows x WHERE x.workflow_id = a.id AND x.node = a.node), a.id) AS box
           FROM (SELECT unnest(@ords::int4[]) AS ord, unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node, unnest(@signals::text[]) AS signal) a OFFSET 0) r
   JOIN mailboxes b ON b.workflow_id = ANY(ARRAY[r.box]) AND b.node = r.node AND b.signal = r.signal
  CROSS JOIN LATERAL (SELECT FROM messages m

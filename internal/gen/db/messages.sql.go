@@ -121,7 +121,7 @@ SELECT a.ord, t.id AS run, s.scope, k.work,
        (coalesce(j.flags, f.flags, 0) & 4096)::int4 AS flags, (j.node IS NOT NULL)::bool AS open, (f.node IS NOT NULL)::bool AS ended,
        (w.id IS NOT NULL)::bool AS graph,
        (CASE WHEN a.node = 0 AND w.flags & 4096 = 0 AND heddle_is_job_after_run(t.id) THEN 4096 ELSE coalesce(w.flags, 0) & 4096 END)::int4 AS graph_flags,
-       heddle_mailbox_run(m.workflow_id)::uuid AS posted_to
+       (CASE WHEN m.workflow_id IS NOT NULL THEN heddle_mailbox_run(m.workflow_id) END)::uuid AS posted_to
   FROM (SELECT unnest($1::int4[])::int4 AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node, unnest($4::text[]) AS key,
                unnest($5::text[]) AS signal, unnest($6::text[]) AS message) a
   LEFT JOIN unique_keys k ON a.key <> '' AND k.key = a.key
@@ -163,6 +163,7 @@ type FindAddresseesRow struct {
 
 // The mailboxes of flows. Whoever writes holds the lock of the flow, as in flows.sql.
 // Unread messages lie under heddle_mailbox(run, node), and all others under the id of their run.
+// The statements that run for every message inline that function, because calling it costs more than its lookup.
 // A signal is written as a range from its oldest message on. With "=", the planner may take the primary key, and walk
 // through the messages of all other signals.
 // Whom messages are for, by a run or by a unique key, and whether they were posted before. Node 0 is a flow that was
@@ -330,7 +331,7 @@ func (q *Queries) HandOverMailboxes(ctx context.Context, arg HandOverMailboxesPa
 
 const haveMail = `-- name: HaveMail :many
 SELECT (r.ord)::int4 AS ord
-  FROM (SELECT a.ord, a.id, a.node, a.signal, heddle_mailbox(a.id, a.node) AS box
+  FROM (SELECT a.ord, a.id, a.node, a.signal, coalesce((SELECT x.mailbox FROM flows x WHERE x.workflow_id = a.id AND x.node = a.node), a.id) AS box
           FROM (SELECT unnest($1::int4[]) AS ord, unnest($2::uuid[]) AS id, unnest($3::int4[]) AS node, unnest($4::text[]) AS signal) a OFFSET 0) r
   JOIN mailboxes b ON b.workflow_id = ANY(ARRAY[r.box]) AND b.node = r.node AND b.signal = r.signal
  CROSS JOIN LATERAL (SELECT FROM messages m
@@ -405,7 +406,8 @@ func (q *Queries) LockedRuns(ctx context.Context, ids []uid.Workflow) ([]uid.Wor
 
 const mailboxSizes = `-- name: MailboxSizes :many
 SELECT (r.id)::uuid AS id, (r.node)::int4 AS node, b.signal, b.messages, b.bytes
-  FROM (SELECT a.id, a.node, heddle_mailbox(a.id, a.node) AS box FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) a OFFSET 0) r
+  FROM (SELECT a.id, a.node, coalesce((SELECT x.mailbox FROM flows x WHERE x.workflow_id = a.id AND x.node = a.node), a.id) AS box
+          FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node) a OFFSET 0) r
   JOIN mailboxes b ON b.workflow_id = ANY(ARRAY[r.box]) AND b.node = r.node
 `
 
@@ -515,7 +517,8 @@ func (q *Queries) MessageFate(ctx context.Context, arg MessageFateParams) ([]Mes
 const putMessages = `-- name: PutMessages :exec
 INSERT INTO messages (workflow_id, node, size, signal, scope, id, sent_by, body, follows_key,
                       start, start_route, start_priority, start_attempts, start_at, start_key, start_opts, headers, typed)
-SELECT heddle_mailbox(r.workflow_id, r.node), r.node, octet_length(r.body), r.signal, r.scope, r.id, r.sent_by, r.body, r.follows_key,
+SELECT coalesce((SELECT x.mailbox FROM flows x WHERE x.workflow_id = r.workflow_id AND x.node = r.node), r.workflow_id),
+       r.node, octet_length(r.body), r.signal, r.scope, r.id, r.sent_by, r.body, r.follows_key,
        r.start, nullif(r.route, 0), nullif(r.priority, 0), nullif(r.attempts, 0), r.run_at, nullif(r.key, ''), r.opts, r.headers, r.typed
   FROM (SELECT unnest($1::uuid[]) AS workflow_id, unnest($2::int4[]) AS node, unnest($3::text[]) AS signal, unnest($4::text[]) AS scope,
                unnest($5::text[]) AS id, unnest($6::text[]) AS sent_by, unnest($7::bytea[]) AS body, unnest($8::bool[]) AS follows_key,
@@ -724,7 +727,7 @@ func (q *Queries) SpendStarts(ctx context.Context, arg SpendStartsParams) error 
 
 const takeMessages = `-- name: TakeMessages :exec
 UPDATE messages m SET workflow_id = r.id, taken_by = r.place, stays_open = r.stays_open, start = NULL, start_route = NULL, start_opts = NULL, follows_key = false
-  FROM (SELECT a.id, a.node, a.number, a.place, a.stays_open, heddle_mailbox(a.id, a.node) AS box
+  FROM (SELECT a.id, a.node, a.number, a.place, a.stays_open, coalesce((SELECT x.mailbox FROM flows x WHERE x.workflow_id = a.id AND x.node = a.node), a.id) AS box
           FROM (SELECT unnest($1::uuid[]) AS id, unnest($2::int4[]) AS node, unnest($3::int8[]) AS number, unnest($4::int4[]) AS place,
                        unnest($5::bool[]) AS stays_open) a OFFSET 0) r
  WHERE m.workflow_id = ANY(ARRAY[r.box]) AND m.node = r.node AND m.number = r.number AND m.taken_by + 0 IS NULL
