@@ -77,13 +77,21 @@ func unitePlaces(a, b []int32) []int32 {
 func (k *cachedCalls) extendedBy(state *heddlev1.FlowState) cachedCalls {
 	next := cachedCalls{life: state.GetLife(), era: state.GetEra(), writes: state.GetWrites(), bytes: k.bytes}
 	// The function may make a late call before calls with lower places, so late calls and others each have a last message.
-	hasLaterMessage := map[bool]bool{} // by whether its call is late
+	var hasLaterMessage, hasLaterLateMessage bool
+	firstRead := int(k.placesToRead()[0]) // the calls before it are cached already
 	for place, call := range slices.Backward(state.GetCalls()) {
+		if place < firstRead {
+			copy(next.calls, k.calls[:place+1])
+			break
+		}
 		mayGetReply := false
 		if call.GetMessage() != 0 {
-			isLate := call.GetNotes().GetLate()
-			mayGetReply = !call.GetReplied() && !hasLaterMessage[isLate]
-			hasLaterMessage[isLate] = true
+			hasLater := &hasLaterMessage
+			if call.GetNotes().GetLate() {
+				hasLater = &hasLaterLateMessage
+			}
+			mayGetReply = !call.GetReplied() && !*hasLater
+			*hasLater = true
 		}
 		if !k.has(int32(place)) {
 			if mayGetReply || !isFinal(call) {

@@ -91,15 +91,9 @@ func (g *groupSender[Req, Res]) sendGroup(w *worker, items []*groupItem[Req, Res
 	}
 	ctx, cancel := context.WithTimeout(w.requestCtx, storeTimeout)
 	// If this engine hangs, give up the request as soon as a heartbeat has reached another one.
-	reconnected := w.whenReconnected()
-	go func() {
-		select {
-		case <-reconnected:
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
+	stopWatching := context.AfterFunc(w.untilReconnected(), cancel)
 	responses, err := g.send(ctx, w.currentEngine(), items[0].session, requests)
+	stopWatching()
 	cancel()
 	for i, item := range items {
 		item.hasResponse = err == nil && len(responses) == len(items)

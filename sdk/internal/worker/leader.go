@@ -52,12 +52,12 @@ func (w *worker) switchEngine(from, to *rpc.Engine) {
 	}
 }
 
-// whenReconnected returns a channel that is closed when a heartbeat next succeeds after a failed one. Call it
+// untilReconnected returns a context that ends when a heartbeat next succeeds after a failed one. Call it
 // before a request, so that a reconnection during the request is not missed.
-func (w *worker) whenReconnected() <-chan struct{} {
+func (w *worker) untilReconnected() context.Context {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.reconnected
+	return w.connection
 }
 
 // pauseBeforeRetry sleeps for d, or until reconnected is closed. If ctx ends, it returns the error of ctx.

@@ -45,7 +45,7 @@ func (s *session) resendProgress() {
 // sendNews sends progress and logs from the outbox, until an engine has stored them or refuses them for good, or ctx ends.
 func (w *worker) sendNews(ctx context.Context, req *heddlev1.TellRequest) {
 	for retries := rpc.NewRetries(); ; {
-		reconnected := w.whenReconnected()
+		reconnected := w.untilReconnected().Done()
 		e := w.currentEngine()
 		callCtx, cancel := context.WithTimeout(ctx, reportTimeout)
 		res, err := rpc.API(e).Workers.Tell(callCtx, connect.NewRequest(req))

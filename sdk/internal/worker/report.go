@@ -206,7 +206,7 @@ func (w *worker) resendLoop(ctx context.Context, lane *reportLane) {
 		case <-ctx.Done():
 			return
 		}
-		if w.pauseBeforeRetry(ctx, backoff.Next(), w.whenReconnected()) != nil {
+		if w.pauseBeforeRetry(ctx, backoff.Next(), w.untilReconnected().Done()) != nil {
 			return
 		}
 		w.mu.Lock()
@@ -234,7 +234,7 @@ func (w *worker) deliver(ctx context.Context, group []*job) (toResend []*job) {
 	retries := rpc.NewRetries()
 	warned := false
 	for len(group) > 0 {
-		reconnected := w.whenReconnected()
+		reconnected := w.untilReconnected().Done()
 		e := w.currentEngine()
 		notAccepted, err := w.sendReports(ctx, e, group)
 		switch {

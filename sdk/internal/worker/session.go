@@ -334,8 +334,8 @@ func (s *session) probeLeader(ctx context.Context, leader, current *rpc.Engine) 
 // resumeAfterOutage ends the pauses of all requests that failed while no engine could be reached. The caller holds w.mu.
 func (s *session) resumeAfterOutage() {
 	s.lastBeatFailed = false
-	close(s.w.reconnected)
-	s.w.reconnected = make(chan struct{})
+	s.w.endConnection()
+	s.w.connection, s.w.endConnection = context.WithCancel(context.Background())
 	s.pollRetries.Reset()
 	s.resumePollsAt = time.Time{}
 	s.wakePollLoop()

@@ -155,7 +155,7 @@ func afterEnd(ctx context.Context, delay func() time.Duration) (context.Context,
 func callWithRetries[T any](ctx context.Context, w *worker, op string, do func(context.Context, *rpc.Engine) (*connect.Response[T], error)) (*T, error) {
 	retries := rpc.NewRetries()
 	for {
-		reconnected := w.whenReconnected()
+		reconnected := w.untilReconnected().Done()
 		e := w.currentEngine()
 		callCtx, cancel := context.WithTimeout(ctx, storeTimeout)
 		res, err := do(callCtx, e)

@@ -67,7 +67,8 @@ type worker struct {
 	runningHandlers int             // those that have not returned, and that the worker has not given up
 	stopping        bool            // no new jobs are started
 	idleWaiters     []chan struct{} // closed when runningHandlers reaches zero
-	reconnected     chan struct{}   // closed and replaced when a heartbeat succeeds after one has failed
+	connection      context.Context // ended and replaced when a heartbeat succeeds after one has failed
+	endConnection   context.CancelFunc
 	runners         runners
 	slots           slots
 	collecting      collecting
@@ -109,12 +110,12 @@ func Run(ctx context.Context, cfg Config) error {
 		handlerBase: context.WithoutCancel(ctx),
 		requestCtx:  requestCtx,
 		engine:      cfg.Engines.Configured[0],
-		reconnected: make(chan struct{}),
 		collecting:  newCollecting(),
 		outbox:      outbox.New(maxTellBytes),
 		residents:   round.Residents{MaxBytes: maxResidentBytes, MaxIdle: maxResidentIdle},
 		outage:      rpc.OutageLog{Log: cfg.Logger},
 	}
+	w.connection, w.endConnection = context.WithCancel(context.Background())
 	w.reports.init()
 	w.stepSender.send = sendSteps
 	w.readSender.send = sendReads
