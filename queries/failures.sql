@@ -190,19 +190,20 @@ SELECT x.workflow_id, x.node FROM flows x WHERE x.workflow_id = ANY(@ids::uuid[]
 -- a batch or flow around it, somebody has since given up or dismissed the mark. It also holds if somebody has cancelled such a node
 -- other than the root, and the job has ended because of that: it was running then, or the run had no retry or rerun before its end.
 -- A failure after that cancel, as of an undo function, is not resolved.
--- Each lookup in audit names one action. With a list of actions or nodes, Postgres scans all of the run's index entries.
+-- Each lookup in audit names one action. With a list of actions or nodes, Postgres scans all of the run's index entries. So it
+-- does by the primary key if most entries have the same action, unless the lookup is ordered by node.
 WITH RECURSIVE run AS MATERIALIZED (
     -- actions are the decisions that the run has, own_actions those that may name one of the jobs, and times its repairs.
     SELECT r.id, r.nodes, d.actions,
            ARRAY(SELECT w.action FROM unnest(d.actions) w (action)
-                  WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = r.id AND a.action = w.action AND a.node BETWEEN r.lo AND r.hi OFFSET 0)) AS own_actions,
+                  WHERE (SELECT true FROM audit a WHERE a.workflow_id = r.id AND a.action = w.action AND a.node BETWEEN r.lo AND r.hi ORDER BY a.node LIMIT 1)) AS own_actions,
            ARRAY(SELECT DISTINCT a.at FROM unnest(ARRAY['retry', 'rerun']) w (action)
-                  CROSS JOIN LATERAL (SELECT i.at FROM audit i WHERE i.workflow_id = r.id AND i.action = w.action OFFSET 0) a ORDER BY 1) AS times
+                  CROSS JOIN LATERAL (SELECT i.at FROM audit i WHERE i.workflow_id = r.id AND i.action = w.action ORDER BY i.node OFFSET 0) a ORDER BY 1) AS times
       FROM (SELECT u.id, array_agg(u.node) AS nodes, min(u.node) AS lo, max(u.node) AS hi
               FROM (SELECT unnest(@ids::uuid[]) AS id, unnest(@nodes::int4[]) AS node) u GROUP BY u.id) r
      CROSS JOIN LATERAL (
         SELECT array_agg(w.action) AS actions FROM unnest(ARRAY['give up', 'dismiss mark', 'cancel', 'force cancel']) w (action)
-         WHERE EXISTS (SELECT FROM audit a WHERE a.workflow_id = r.id AND a.action = w.action OFFSET 0)) d
+         WHERE (SELECT true FROM audit a WHERE a.workflow_id = r.id AND a.action = w.action ORDER BY a.node LIMIT 1)) d
      WHERE d.actions IS NOT NULL
 ), job AS (
     SELECT r.id, n.node, coalesce(f.batch, 0) AS batch, f.outcome, f.finished_at, f.started_at, r.actions, r.own_actions, r.times

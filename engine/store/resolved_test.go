@@ -82,6 +82,8 @@ func TestQueriesAboutJobsReadOnlyTheirAuditEntries(t *testing.T) {
 	defer tx.Rollback(ctx)
 	_, err = tx.Exec(ctx, `INSERT INTO audit (workflow_id, node, action) SELECT $1, generate_series(1, $2), 'cancel'`, scene.id, entries)
 	scene.ok(err)
+	_, err = tx.Exec(ctx, `ANALYZE audit`) // Now any action seems to match all entries.
+	scene.ok(err)
 	var params db.ResolvedAmongParams
 	for node := range int32(jobs) {
 		params.Ids, params.Nodes = append(params.Ids, scene.id), append(params.Nodes, node+1)
