@@ -34,6 +34,9 @@ type action struct {
 	do       func(*session, context.Context) error
 }
 
+// unlisted is the name of an action that only prepares the next one.
+const unlisted = "unlisted"
+
 // actions run in this order on one campaign.
 var actions = []action{
 	{"COPY of the list", "", func(s *session, ctx context.Context) error { return s.exportCustomers(ctx) }},
@@ -46,6 +49,10 @@ var actions = []action{
 	{"show", "status", heddleCommand("show RUN")},
 	{"cancel one row", "status", heddleCommand("cancel LAST --yes")},
 	{"retry one row", "status", heddleCommand("retry LAST --yes")},
+	{unlisted, "", heddleCommand("cancel LAST --yes")},
+	{"correct one address", "status", heddleCommand("retry LAST --set email=other@example.org --yes")},
+	{unlisted, "", heddleCommand("cancel LAST --yes")},
+	{"dismiss --skip one row", "status", heddleCommand("dismiss LAST --skip --yes")},
 	{"leave-out one row", "status", heddleCommand("leave-out RUN reader900@example.org --yes")},
 	{"rerun one row", "status", heddleCommand("rerun FIRST --only --yes")},
 	{"UPDATE of the list", "", inSQL("UPDATE customers SET name = name")},
@@ -99,6 +106,9 @@ func printCosts(rows int, costs map[string][]cost) error {
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintf(table, "%d rows\tseconds\tCPU seconds\tCPU time to baseline\n", rows)
 	for _, a := range actions {
+		if a.name == unlisted {
+			continue
+		}
 		var elapsed, cpu []time.Duration
 		for _, c := range costs[a.name] {
 			elapsed, cpu = append(elapsed, c.elapsed), append(cpu, c.cpu)
