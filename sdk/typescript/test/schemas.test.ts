@@ -131,6 +131,12 @@ test("a stored uniqueByArgs makes its key from the arguments as they are passed"
   const submit = (name: string) => client.submit(job(kind, { args: item }).job(itemWithSecret(name)));
   assert.equal((await submit("a")).id, earlier.id);
   assert.notEqual((await submit("b")).id, earlier.id);
+  const schedule = { name: kind, cron: "0 0 29 2 *", work: job(kind, { args: item }).job(itemWithSecret("a")) };
+  for (const put of [() => client.putSchedule(schedule), () => client.applySchedules(kind, [schedule])]) {
+    await put();
+    assert.equal((await client.triggerSchedule(kind)).id, earlier.id);
+    await client.deleteSchedule(kind);
+  }
 });
 
 test("again does not transform what the function passes on", () => {

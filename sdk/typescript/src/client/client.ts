@@ -188,7 +188,7 @@ export class Client {
    * passes a different definition.
    */
   async putSchedule(schedule: Schedule, options?: CallOptions): Promise<void> {
-    const request = { schedule: await scheduleProto(schedule, this.codecs) };
+    const request = { schedule: await this.#scheduleProto(schedule, options) };
     const answer = await this.connection.ask(`put schedule ${schedule.name}`, ScheduleService.method.put, request, options);
     for (const warning of answer.schedule?.warnings ?? []) this.#warnOfSchedule(schedule.name, warning);
   }
@@ -199,7 +199,7 @@ export class Client {
    */
   async applySchedules(owner: string, schedules: readonly Schedule[], options?: CallOptions): Promise<void> {
     checkRequiredText("owner", owner);
-    const request = { owner, schedules: await Promise.all(schedules.map((schedule) => scheduleProto(schedule, this.codecs))) };
+    const request = { owner, schedules: await Promise.all(schedules.map((schedule) => this.#scheduleProto(schedule, options))) };
     const { warnings, deleted } = await this.connection.ask(`apply schedules of ${owner}`, ScheduleService.method.apply, request, options);
     for (const { name, text } of warnings) this.#warnOfSchedule(name, text);
     if (deleted.length > 0) this.logger.info("deleted schedules that their owner no longer lists", { owner, schedules: deleted });
@@ -271,15 +271,23 @@ export class Client {
 
   async #send<R>(work: Work<R>, submission: Submission, options: SubmitOptions): Promise<Run<R>> {
     const began = performance.now();
-    const mayGetWrongKey = work instanceof Job && !submission.unique && isEdited(work.written);
-    if (mayGetWrongKey && (await this.#parts.storedKeys.isUniqueByArgs(work.kind, options.signal))) {
-      submission.unique = this.codecs.uniqueKey(work.keyOfArgs);
-    }
+    const mayGetWrongKey = isEditedWithoutKey(work, submission);
+    if (mayGetWrongKey) await this.#applyStoredKey(work, submission, options.signal);
     const { id, submitted, open, unique } = await this.#submitOrRepeat(work, submission, options);
     if (mayGetWrongKey && unique && !submission.unique && unique !== work.keyOfArgs) {
       warnOnce(`kind "${work.kind}": the unique key was computed after the schema changed the arguments; declare the kind with uniqueByArgs`);
     }
     return new Run(this, id, { work, submitted: (submitted || "created") as Submitted, openSince: open ? began : undefined });
+  }
+
+  async #scheduleProto(schedule: Schedule, options: CallOptions | undefined) {
+    const message = await scheduleProto(schedule, this.codecs);
+    if (isEditedWithoutKey(schedule.work, message.work!)) await this.#applyStoredKey(schedule.work, message.work!, options?.signal);
+    return message;
+  }
+
+  async #applyStoredKey(work: Job, submission: Submission, signal: AbortSignal | undefined): Promise<void> {
+    if (await this.#parts.storedKeys.isUniqueByArgs(work.kind, signal)) submission.unique = this.codecs.uniqueKey(work.keyOfArgs);
   }
 
   #submitOrRepeat(work: Work, submission: Submission, { id, signal }: SubmitOptions): Promise<SubmitResult> {
@@ -305,6 +313,10 @@ export class Client {
   #warnOfSchedule(schedule: string, warning: string): void {
     this.logger.warn("a schedule may not do what you expect", { schedule, warning });
   }
+}
+
+function isEditedWithoutKey(work: Work, submission: Submission): work is Job {
+  return work instanceof Job && !submission.unique && isEdited(work.written);
 }
 
 shareClasses({ Client, SubmitManyError });
