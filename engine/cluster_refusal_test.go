@@ -117,6 +117,7 @@ func TestTwoClustersOnOneDatabase(t *testing.T) {
 	}
 	leader := second.leader()
 	w := Dial(t, second.engines[leader].Addr())
+	checkHeldThenResume(t, second.engines[leader], "adopted")
 	worker := w.Work(2, map[string]Handler{"k": ok})
 	w.WantThrough(id, stateSucceeded)
 	w.WantThrough(another, stateSucceeded)

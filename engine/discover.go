@@ -142,7 +142,8 @@ func (e *Engine) claimDatabase(ctx context.Context) error {
 			"start once with Adopt; jobs that were running in that cluster will run again",
 			&takeover.ForeignError{Owner: owner, Cluster: own})
 	}
-	disowned, err := e.store.Disown(ctx, owner)
+	const mayHold = true
+	disowned, err := e.store.Disown(ctx, owner, mayHold)
 	if err == nil && disowned {
 		e.log.Warn("database taken over from another cluster", "owner", owner.String())
 	}

@@ -37,7 +37,7 @@ func TestRateOutlivesTheLog(t *testing.T) {
 		}})
 	}
 	work(c)
-	c.Put(mailTo("a"))
+	c.WantThrough(c.Put(mailTo("a"))[0], stateSucceeded) // an unfinished job would put the new cluster on hold
 	await.Receive(t, "it begins", begun)
 	for range 2 { // the second loss finds what the first one left
 		if err := e.leader.SaveStarts(t.Context()); err != nil {

@@ -9,6 +9,11 @@ SELECT b.held_at, coalesce(b.hold_cause, '')::text AS cause, b.hold_data_at,
 -- name: LockClusterHold :one
 SELECT (b.held_at IS NOT NULL)::bool AS is_held FROM bearings b WHERE b.one FOR UPDATE;
 
+-- name: MayHaveRunningJobs :one
+-- Only the Raft log says which of the due jobs are running. The last leader's clock may have been ahead of the present one.
+SELECT EXISTS (SELECT FROM jobs j WHERE j.state = StateReleased() AND j.route >= 0
+                  AND j.run_at <= (SELECT greatest(now(), b.seen_at + interval '10 s') FROM bearings b WHERE b.one))::bool AS may_have;
+
 -- name: HoldCluster :exec
 -- Sets the hold, or adds a cause to it. timeline is 0 unless the cause is that new timeline.
 -- It also holds the time limits of open flows, and of waits for signals, approvals and other runs (routes -1, -3 and -4).

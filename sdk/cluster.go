@@ -10,8 +10,8 @@ import (
 )
 
 // ResumeCluster ends the cluster's hold, so that jobs and scheduled runs start again. A cluster is on hold if its
-// database was copied or restored, or if an engine was started with Paused. The call needs the role admin, and does
-// nothing if there is no hold.
+// database was copied, restored or adopted, or if an engine was started with Paused. The call needs the role admin, and
+// does nothing if there is no hold.
 //
 // After a restore, work that finished after the backup runs again. So call it only when a person has confirmed that, and
 // never whenever your program starts.

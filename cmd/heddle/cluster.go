@@ -94,8 +94,8 @@ func (p *program) clusterAdoptCommand() *cobra.Command {
 		Short: "take over the database of a permanently lost cluster",
 		Long: `Takes over the database of a cluster that is permanently lost. --owner is the ID of that cluster.
 
-Jobs that were running in the lost cluster run again, even jobs that allow only one attempt. The
-repeated execution is not recorded.`,
+Jobs that were running in the lost cluster run again, even jobs that allow only one attempt. So if
+any job is due, the cluster is on hold until you run "heddle cluster resume".`,
 		Example: "heddle cluster adopt --owner 01a28800-0000-7000-8000-000000000000",
 		Args:    namedArgs(),
 	}, func(ctx context.Context, e *dial.Engine, _ []string) error {
@@ -107,7 +107,7 @@ repeated execution is not recorded.`,
 			return err
 		}
 		return p.printResult(res.Msg, owner, "this cluster now owns the database; its leader takes over within seconds, "+
-			"and jobs that were running will run again, even if they allow only one attempt")
+			`and stays on hold until "heddle cluster resume" if any job may have been running`)
 	})
 	cmd.Flags().StringVar(&owner, "owner", "", "`id` of the cluster that owns the database")
 	return cmd

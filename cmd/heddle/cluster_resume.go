@@ -14,8 +14,8 @@ func (p *program) clusterResumeCommand() *cobra.Command {
 	return p.withEngine(&cobra.Command{
 		Use:   "resume",
 		Short: "end the hold after a restore, so that jobs and scheduled runs start",
-		Long: `Ends the cluster's hold. A cluster is on hold if its database was copied or restored, or if an
-engine was started with --paused. "heddle status" shows the cause.
+		Long: `Ends the cluster's hold. A cluster is on hold if its database was copied, restored or adopted, or
+if an engine was started with --paused. "heddle status" shows the cause.
 
 Work that finished after the backup runs again, so first cancel whatever must not be repeated, and
 resend lost messages, signals and approvals. Paused queues and schedules stay paused.`,

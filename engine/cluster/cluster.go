@@ -335,7 +335,7 @@ func (c *Cluster) Adopt(ctx context.Context, owner string) error {
 	case own == id:
 		return fmt.Errorf("%w: %s is the id of this cluster; give the id of the cluster that owned the database before", model.ErrRefused, owner)
 	}
-	done, err := c.store.Disown(ctx, id)
+	done, err := c.store.Disown(ctx, id, !c.cfg.Ephemeral)
 	if err != nil {
 		return err
 	}

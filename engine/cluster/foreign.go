@@ -42,7 +42,7 @@ type foreign struct {
 func (f *foreign) init(c *Cluster) {
 	f.log, f.found = c.log, make(chan error, 1)
 	f.disown = func(ctx context.Context, err *takeover.ForeignError) error {
-		_, failed := c.store.Disown(ctx, err.Owner)
+		_, failed := c.store.Disown(ctx, err.Owner, !c.cfg.Ephemeral) // an ephemeral engine adopts at every start
 		return failed
 	}
 	f.others = c.reached

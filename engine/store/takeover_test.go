@@ -82,13 +82,13 @@ func TestTakeoverFromAnotherRole(t *testing.T) {
 func TestDisown(t *testing.T) {
 	s, ctx := openStore(t), context.Background()
 	reign := newReign(t, s)
-	if done, err := s.Disown(ctx, uid.Workflow{3}); err != nil || done {
+	if done, err := s.Disown(ctx, uid.Workflow{3}, true); err != nil || done {
 		t.Errorf("taken from who does not own it: %v, %v", done, err)
 	}
 	if _, err := s.Takeover(ctx, uid.Workflow{2}, reign.Epoch+1); !errors.Is(err, takeover.ErrForeign) {
 		t.Errorf("after that: %v", err)
 	}
-	if done, err := s.Disown(ctx, uid.Workflow{1}); err != nil || !done {
+	if done, err := s.Disown(ctx, uid.Workflow{1}, true); err != nil || !done {
 		t.Errorf("taken from its owner: %v, %v", done, err)
 	}
 	if floor, err := s.Takeover(ctx, uid.Workflow{2}, reign.Epoch+1); err != nil || floor != 0 {

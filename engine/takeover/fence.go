@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/heddle-io/heddle/engine/pg"
 	"github.com/heddle-io/heddle/internal/gen/db"
 	"github.com/heddle-io/heddle/internal/uid"
@@ -71,15 +73,32 @@ func (r *Reader) Owner(ctx context.Context) (cluster uid.Workflow, epoch uint64,
 
 // Disown takes the database away from owner, and reports whether that cluster owned it. The next cluster that takes
 // over becomes the new owner, and the old one is refused from then on.
-func (r *Reader) Disown(ctx context.Context, owner uid.Workflow) (wasOwner bool, err error) {
-	if err := r.queries.RetireLeases(ctx, &owner); err != nil {
-		return false, fmt.Errorf("set aside the job logs written under the previous cluster: %w", err)
-	}
-	rows, err := r.queries.DisownFence(ctx, &owner)
+//
+// The leases of the old cluster are lost. With mayHold, the same transaction therefore puts the cluster on hold, if any
+// job may have been running.
+func (r *Reader) Disown(ctx context.Context, owner uid.Workflow, mayHold bool) (wasOwner bool, err error) {
+	err = pg.InTx(ctx, r.pool, func(tx pgx.Tx) error {
+		q := db.New(tx)
+		if _, err := q.LockClusterHold(ctx); err != nil { // before the fence's row, as in HoldForPausedStart
+			return err
+		}
+		if err := q.RetireLeases(ctx, &owner); err != nil {
+			return err
+		}
+		rows, err := q.DisownFence(ctx, &owner)
+		wasOwner = rows > 0
+		if err != nil || !wasOwner || !mayHold {
+			return err
+		}
+		if mayHave, err := q.MayHaveRunningJobs(ctx); err != nil || !mayHave {
+			return err
+		}
+		return holdCluster(ctx, q, holdCause{text: adopted})
+	})
 	if err != nil {
 		return false, fmt.Errorf("take over the database from the cluster that owns it: %w", err)
 	}
-	return rows > 0, nil
+	return wasOwner, nil
 }
 
 // Takeover shuts out all older reigns by storing epoch in the fence. It first takes the fence's lock exclusively,

@@ -14,6 +14,9 @@ import (
 // startedPaused is the cause of a hold that Config.Paused has set.
 const startedPaused = "an engine was started with --paused (Config.Paused), which sets the hold at every start"
 
+// adopted is the cause of a hold that an adoption has set.
+const adopted = "the database was adopted from another cluster, and jobs that may have been running there will run again, even if they allow only one attempt"
+
 // holdCause is why the cluster is put on hold.
 type holdCause struct {
 	text string

@@ -169,6 +169,9 @@ func TestAdoption(t *testing.T) {
 	e = embedded.Start(t, other)
 	c = Dial(t, e.Addr())
 	w := c.Work(1, map[string]Handler{"k": ok})
+	if _, err := c.Cluster.Resume(t.Context(), connect.NewRequest(&heddlev1.ClusterServiceResumeRequest{})); err != nil {
+		t.Fatal(err)
+	}
 	c.Want(id, "", stateSucceeded) // what was running runs again
 	if n := c.JobOf(id, 1).GetAttempt(); n != 1 {
 		t.Errorf("attempt %d: the adoption was charged", n)

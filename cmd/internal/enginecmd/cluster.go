@@ -125,7 +125,7 @@ func (p program) clusterDo(ctx context.Context, client heddlev1connect.ClusterSe
 			return err
 		}
 		fmt.Fprintln(p.out, "this cluster now owns the database; its leader takes over within seconds, "+
-			"and jobs that were running will run again, even if they allow only one attempt")
+			`and stays on hold until "heddle cluster resume" if any job may have been running`)
 	default:
 		res, err := client.Status(ctx, connect.NewRequest(&heddlev1.ClusterServiceStatusRequest{}))
 		if err != nil {

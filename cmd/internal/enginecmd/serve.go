@@ -47,7 +47,7 @@ func (p program) serve(ctx context.Context, args []string) error {
 	conns := fs.Int("max-conns", int(c.MaxConns), "maximum number of connections to Postgres")
 	clusterMember(fs, &c)
 	fs.BoolVar(&c.Adopt, "adopt", false, "take over the database after its engine's data directory was permanently lost (with --discover: "+
-		"after its cluster was permanently stopped); jobs that were running at the time run again")
+		"after its cluster was permanently stopped); if any job may have been running, the cluster starts on hold")
 	migrate := fs.Bool("migrate", true, "apply schema migrations at startup")
 	if err := p.parse(fs, args); err != nil {
 		return err

@@ -123,3 +123,16 @@ func (q *Queries) LockClusterHold(ctx context.Context) (bool, error) {
 	err := row.Scan(&is_held)
 	return is_held, err
 }
+
+const mayHaveRunningJobs = `-- name: MayHaveRunningJobs :one
+SELECT EXISTS (SELECT FROM jobs j WHERE j.state = 1 AND j.route >= 0
+                  AND j.run_at <= (SELECT greatest(now(), b.seen_at + interval '10 s') FROM bearings b WHERE b.one))::bool AS may_have
+`
+
+// Only the Raft log says which of the due jobs are running. The last leader's clock may have been ahead of the present one.
+func (q *Queries) MayHaveRunningJobs(ctx context.Context) (bool, error) {
+	row := q.db.QueryRow(ctx, mayHaveRunningJobs)
+	var may_have bool
+	err := row.Scan(&may_have)
+	return may_have, err
+}

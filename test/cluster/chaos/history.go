@@ -25,6 +25,9 @@ type upheaval struct {
 	prepare, strike func(context.Context, *World) error
 }
 
+// adoption is the name of the only upheaval that puts the cluster on hold.
+const adoption = "adopt the database with the other kind of engine"
+
 func upheavals() []upheaval {
 	nothing := func(context.Context, *World) error { return nil }
 	lag := func(ctx context.Context, w *World) error { return w.Postgres.Lag(ctx) }
@@ -45,7 +48,7 @@ func upheavals() []upheaval {
 		{"restore a backup", lag, func(ctx context.Context, w *World) error {
 			return w.whileStopped(ctx, func() error { return promote(ctx, w) })
 		}},
-		{"adopt the database with the other kind of engine", nothing, func(ctx context.Context, w *World) error {
+		{adoption, nothing, func(ctx context.Context, w *World) error {
 			return w.whileStopped(ctx, func() error {
 				w.Cluster.Discover, w.Cluster.Adopt = !w.Cluster.Discover, true
 				var errs []error
@@ -126,6 +129,11 @@ func (w *World) upheave(ctx context.Context, client *heddle.Client, u upheaval) 
 	}
 	if err := u.strike(ctx, w); err != nil {
 		return err
+	}
+	if u.name == adoption {
+		if err := client.ResumeCluster(ctx); err != nil {
+			return err
+		}
 	}
 	// A few jobs: many would push stuck reports through.
 	wf := heddle.NewWorkflow("after")
