@@ -81,8 +81,8 @@ type JobOptions struct {
 	UniqueFor     time.Duration
 	OnConflict    Conflict
 	FreeOnFailure bool
-	// UniqueByArgs derives the unique key from the job's kind and arguments; see [Job.UniqueKey]. Other options, such
-	// as the queue and tenant, do not affect the key. Set Unique or UniqueByArgs, not both. However, a job's Unique
+	// UniqueByArgs derives the unique key from the job's kind, arguments and Tenant; see [Job.UniqueKey]. Other options,
+	// such as the queue, do not affect the key. Set Unique or UniqueByArgs, not both. However, a job's Unique
 	// overrides UniqueByArgs in its kind's defaults. A job with a unique key cannot be added to a workflow or started
 	// as the child of a flow.
 	UniqueByArgs bool

@@ -7,18 +7,18 @@ import (
 // UniqueKey returns the job's unique key, for use with [Client.Find], [Signal.PostTo] and [JobFilter]. This is the key
 // derived by UniqueByArgs or UniqueByValues, or else JobOptions.Unique, which may be empty.
 //
-// A UniqueByArgs key has the form "<kind>:<hash>", where the hash is 32 hexadecimal digits computed from the kind and
-// the JSON arguments. Whitespace and the order of object keys are ignored, and numbers are hashed as written. The key
-// is stable across Heddle releases. A client with a [UniqueKeyHasher] stores a different hash, but can still look up
-// the run by this key.
+// A UniqueByArgs key has the form "<kind>:<hash>", where the hash is 32 hexadecimal digits computed from the kind, the
+// JSON arguments and JobOptions.Tenant. Whitespace and the order of object keys are ignored, and numbers are hashed as
+// written. The key is stable across Heddle releases. A client with a [UniqueKeyHasher] stores a different hash, but can
+// still look up the run by this key.
 func (j Job) UniqueKey() string {
 	switch {
 	case j.opts == nil:
 		return ""
 	case j.opts.UniqueByValues && j.setPath == "":
-		return argskey.OfValues(j.Kind(), j.args)
+		return argskey.OfValues(j.Kind(), j.opts.Tenant, j.args)
 	case j.opts.UniqueByValues, j.opts.UniqueByArgs: // a key by values would ignore the keys of a map's empty entries
-		return argskey.AsWritten(j.Kind(), j.args)
+		return argskey.AsWritten(j.Kind(), j.opts.Tenant, j.args)
 	}
 	return j.opts.Unique
 }

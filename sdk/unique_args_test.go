@@ -33,7 +33,7 @@ func TestKeysOfArguments(t *testing.T) {
 	for i, got := range []string{
 		key(ab{1, list}), key(ba{list, 1}), key(&ab{1, list}), key(map[string]any{"B": list, "A": 1}),
 		raw(`{ "B": ["\u003c\u00e9\n", true, null, {"y": 1, "x": 2}], "A": 1 }`),
-		NewKind[ab, None]("sync").Job(ab{1, list}, JobOptions{Queue: "other", Tenant: "acme"}, byArgs).UniqueKey(),
+		NewKind[ab, None]("sync").Job(ab{1, list}, JobOptions{Queue: "other", Key: "acme"}, byArgs).UniqueKey(),
 	} {
 		if got != want {
 			t.Errorf("spelling %d: %s, want %s", i, got, want)
@@ -47,6 +47,8 @@ func TestKeysOfArguments(t *testing.T) {
 		key(int64(1<<53 + 1)), key(int64(1 << 53)), raw(`{"a":{"b":1}}`), raw(`{"a":{"b":2}}`), raw(`{"a.b":1}`), raw(`{"a.b":1,"c":2}`),
 		NewKind[None, None]("sync", byArgs).Job(None{}).UniqueKey(), NewKind[int, None]("other", byArgs).Job(1).UniqueKey(),
 		NewFlowKind[int, None]("sync", byArgs).Job(1).UniqueKey(),
+		NewKind[int, None]("sync", byArgs).Job(1, JobOptions{Tenant: "acme"}).UniqueKey(),
+		NewKind[int, None]("sync", byArgs).Job(1, JobOptions{Tenant: "globex"}).UniqueKey(),
 		NewKind[int, None](long+"a", byArgs).Job(1).UniqueKey(), NewKind[int, None](long+"b", byArgs).Job(1).UniqueKey(),
 	} {
 		if before, ok := seen[got]; ok || len(got) > 200 || !utf8.ValidString(got) {

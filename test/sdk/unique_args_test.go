@@ -74,3 +74,25 @@ func TestUniqueByArgs(t *testing.T) {
 		t.Errorf("the flow has received %d, %v", sum, err)
 	}
 }
+
+func TestTenantsDoNotShareAKeyFromArguments(t *testing.T) {
+	p := open(t)
+	p.putDebitAndRental(heddle.JobOptions{UniqueByValues: true})
+	seen := map[string]bool{}
+	for _, tenant := range []string{"", "acme", "globex"} {
+		job := bareDebit.Job("x", heddle.JobOptions{Tenant: tenant})
+		id := p.submit(job).ID()
+		if seen[id] {
+			t.Fatalf("the job of the tenant %q has joined the run of another tenant", tenant)
+		}
+		seen[id] = true
+		for _, o := range []heddle.JobOptions{{UniqueByArgs: true, Tenant: tenant}, {UniqueByValues: true, Tenant: tenant}} {
+			if got := p.submit(bareDebit.Job("x", o)).ID(); got != id {
+				t.Errorf("a duplicate with %+v got the run %s, want %s", o, got, id)
+			}
+		}
+		const spec = `"kind": "debit", "argsJson": "\"x\""`
+		p.wantSubmitAnswer(`{"uniqueByArgs": true, "job": {"tenant": "`+tenant+`", `+spec+`}}`, id)
+		p.wantSubmitAnswer(`{"uniqueByArgs": true, "tenant": "`+tenant+`", "job": {`+spec+`}}`, id)
+	}
+}

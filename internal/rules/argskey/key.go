@@ -1,4 +1,4 @@
-// Package argskey makes unique keys from the kind and the arguments of a job, for the engine and the SDK. It is pure.
+// Package argskey makes unique keys from the kind, tenant and arguments of a job, for the engine and the SDK. It is pure.
 // The keys are stored, and other SDKs make them too, so they must never change. docs/kinds.md has the rules.
 package argskey
 
@@ -16,29 +16,33 @@ import (
 )
 
 // AsWritten returns the key of Go's UniqueByArgs, in which empty fields and the spelling of numbers and times count.
-func AsWritten(kind string, args []byte) string {
+func AsWritten(kind, tenant string, args []byte) string {
 	value, ok := parse(args)
 	if !ok { // there are no arguments, or they are nested too deeply to be read
-		return keyOf(kind, args)
+		return keyOf(kind, tenant, args)
 	}
-	return keyOf(kind, appendCanonical(nil, value))
+	return keyOf(kind, tenant, appendCanonical(nil, value))
 }
 
 // OfValues returns the key of Submission.unique_by_args, which is the same from any language.
-func OfValues(kind string, args []byte) string {
+func OfValues(kind, tenant string, args []byte) string {
 	value, ok := parse(args)
 	if !ok {
-		return keyOf(kind, args)
+		return keyOf(kind, tenant, args)
 	}
 	value = normalize(value)
 	if isEmpty(value) {
-		return keyOf(kind, nil)
+		return keyOf(kind, tenant, nil)
 	}
-	return keyOf(kind, appendCanonical(nil, value))
+	return keyOf(kind, tenant, appendCanonical(nil, value))
 }
 
-func keyOf(kind string, canonical []byte) string {
-	sum := sha256.Sum256(append([]byte(kind+"\x00"), canonical...))
+func keyOf(kind, tenant string, canonical []byte) string {
+	hashed := append([]byte(kind+"\x00"), canonical...)
+	if tenant != "" {
+		hashed = append(hashed, "\x00"+tenant...)
+	}
+	sum := sha256.Sum256(hashed)
 	hash := ":" + hex.EncodeToString(sum[:16])
 	return textcut.Prefix(kind, bounds.Text-len(hash)) + hash
 }

@@ -16,19 +16,19 @@ func TestFixedKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	var cases []struct {
-		Kind, Canonical, Key string
-		Args                 []string
+		Kind, Tenant, Canonical, Key string
+		Args                         []string
 	}
 	if err := json.Unmarshal(text, &cases); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range cases {
 		for _, args := range c.Args {
-			if got := OfValues(c.Kind, []byte(args)); got != c.Key {
+			if got := OfValues(c.Kind, c.Tenant, []byte(args)); got != c.Key {
 				t.Errorf("%s has the key %s, want %s, that of %s", args, got, c.Key, c.Canonical)
 			}
 		}
-		if got := AsWritten(c.Kind, []byte(c.Canonical)); got != c.Key {
+		if got := AsWritten(c.Kind, c.Tenant, []byte(c.Canonical)); got != c.Key {
 			t.Errorf("UniqueByArgs gives %s the key %s, want %s", c.Canonical, got, c.Key)
 		}
 	}

@@ -67,5 +67,5 @@ func keyFromArgs(s *heddlev1.Submission) (string, error) {
 	case len(args) > 0 && (!json.Valid(args) || !utf8.Valid(args)):
 		return "", fmt.Errorf("%s, but the arguments are not JSON; correct them, or set an explicit key in the \"unique\" field", reason)
 	}
-	return argskey.OfValues(kind, args), nil
+	return argskey.OfValues(kind, cmp.Or(spec.GetTenant(), s.GetTenant()), args), nil
 }

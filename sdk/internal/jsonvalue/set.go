@@ -20,7 +20,7 @@ func isEmptyEntry(value reflect.Value) bool {
 		return value.IsZero()
 	}
 	encoded, err := json.Marshal(value.Interface())
-	return err == nil && argskey.OfValues("", encoded) == argskey.OfValues("", []byte("null"))
+	return err == nil && argskey.OfValues("", "", encoded) == argskey.OfValues("", "", []byte("null"))
 }
 
 // FindSetInType is FindSet for the maps of a type that can only have empty entries. It cannot look into interfaces.

@@ -131,6 +131,9 @@ test("a stored uniqueByArgs makes its key from the arguments as they are passed"
   const submit = (name: string) => client.submit(job(kind, { args: item }).job(itemWithSecret(name)));
   assert.equal((await submit("a")).id, earlier.id);
   assert.notEqual((await submit("b")).id, earlier.id);
+  const ofTenant = await client.submit(job<unknown>(kind).job(itemWithSecret("a"), { tenant: "acme" }));
+  assert.notEqual(ofTenant.id, earlier.id);
+  assert.equal((await client.submit(job(kind, { args: item }).job(itemWithSecret("a"), { tenant: "acme" }))).id, ofTenant.id);
   const schedule = { name: kind, cron: "0 0 29 2 *", work: job(kind, { args: item }).job(itemWithSecret("a")) };
   for (const put of [() => client.putSchedule(schedule), () => client.applySchedules(kind, [schedule])]) {
     await put();

@@ -100,8 +100,8 @@ test("a client or a run that is logged does not show the token", () => {
 
 test("uniqueByArgs makes the engine's keys", () => {
   const text = readFileSync("../../internal/rules/argskey/testdata/keys.json", "utf8");
-  for (const { kind, args, key } of JSON.parse(text) as { kind: string; args: string[]; key: string }[]) {
+  for (const { kind, tenant, args, key } of JSON.parse(text) as { kind: string; tenant?: string; args: string[]; key: string }[]) {
     // JavaScript never writes a number that has both an exponent and more digits than it can hold.
-    for (const spelling of args.filter((each) => !/\.\d{15}E/.test(each))) assert.equal(argsKey(kind, parse(spelling)), key, spelling);
+    for (const spelling of args.filter((each) => !/\.\d{15}E/.test(each))) assert.equal(argsKey(kind, parse(spelling), tenant), key, spelling);
   }
 });

@@ -193,7 +193,7 @@ type Submission struct {
 	// The workflow's tenant. Every job and flow without a tenant inherits it, including those that are added later. For a
 	// standalone job or flow, it is only the default of JobSpec.tenant. Rejected until all engines are of 0.11.0 or later.
 	Tenant string `protobuf:"bytes,15,opt,name=tenant,proto3" json:"tenant,omitempty"`
-	// If true, the engine derives the unique key from the job kind and the argument values, which must be plain JSON.
+	// If true, the engine derives the unique key from the job kind, tenant and argument values, which must be plain JSON.
 	// Clients in every language get the same key; see docs/kinds.md. Allowed only for a job or flow. Set `unique` or
 	// `unique_by_args`, not both.
 	//

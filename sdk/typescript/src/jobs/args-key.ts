@@ -5,10 +5,12 @@ const maxKindBytes = 167;
 const emptyValues = new Set(["null", "false", "0", '""', "[]", "{}", '"0001-01-01T00:00:00Z"']);
 const rfc3339 = /^(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d)(\.\d{1,9})?(Z|[+-]\d\d:\d\d)$/;
 
-/** Returns the unique key for a kind, and for arguments that have been through JSON. */
-export function argsKey(kind: string, args: unknown): string {
+/** Returns the unique key for a kind and tenant, and for arguments that have been through JSON. */
+export function argsKey(kind: string, args: unknown, tenant?: string): string {
   const spelled = spell(args ?? null);
-  const hash = createHash("sha256").update(`${kind}\0${emptyValues.has(spelled) ? "" : spelled}`).digest("hex");
+  const hashed = [kind, emptyValues.has(spelled) ? "" : spelled];
+  if (tenant) hashed.push(tenant);
+  const hash = createHash("sha256").update(hashed.join("\0")).digest("hex");
   const { read } = new TextEncoder().encodeInto(kind, new Uint8Array(maxKindBytes));
   return `${kind.slice(0, read)}:${hash.slice(0, 32)}`;
 }

@@ -67,7 +67,7 @@ export class Job<R = unknown> {
 
   /** @internal It comes from the arguments as they were passed, since a random default would make each key another one. */
   get keyOfArgs(): string {
-    return argsKey(this.kind, decodeValue(this.#written.given));
+    return argsKey(this.kind, decodeValue(this.#written.given), this.options.tenant);
   }
 
   /** @internal This is a getter, so that a job which is logged does not show the fields that its schema strips. */

@@ -46,9 +46,9 @@ export interface JobOptions extends UniqueOptions {
   /** String metadata that is passed to the handler. Codecs do not encode it. */
   headers?: Readonly<Record<string, string>>;
   /**
-   * Derives the unique key from the kind and the argument values, like Go's `UniqueByValues`. Fields that are empty, 0 or
-   * false are ignored, so `{ apples: 0 }` is a duplicate of `{ pears: 0 }`. If those are different jobs, set `unique`
-   * instead.
+   * Derives the unique key from the kind, the tenant and the argument values, like Go's `UniqueByValues`. Fields that are
+   * empty, 0 or false are ignored, so `{ apples: 0 }` is a duplicate of `{ pears: 0 }`. If those are different jobs,
+   * set `unique` instead.
    */
   uniqueByArgs?: boolean;
 }

@@ -1681,7 +1681,7 @@ export interface Submission {
    */
   tenant?: string;
   /**
-   * If true, the engine derives the unique key from the job kind and the argument values, which must be plain JSON.
+   * If true, the engine derives the unique key from the job kind, tenant and argument values, which must be plain JSON.
    * Clients in every language get the same key; see docs/kinds.md. Allowed only for a job or flow. Set `unique` or
    * `unique_by_args`, not both.
    * 
