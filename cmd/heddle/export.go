@@ -14,6 +14,7 @@ import (
 	"github.com/heddle-io/heddle/internal/campaign/report"
 	"github.com/heddle-io/heddle/internal/campaign/rows"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 func (p *program) exportCommand() *cobra.Command {
@@ -238,7 +239,7 @@ func (x *runExport) writeLines(ctx context.Context, run *report.Run, table *expo
 	case err != nil || missing <= 0:
 		return err
 	case adder != "":
-		return fmt.Errorf("the export is incomplete: %s has not yet added %s of the rows; repeat the command after that job succeeds", adder, numberText(missing))
+		return fmt.Errorf("the export is incomplete: %s has not yet added %s of the rows; repeat the command after that job succeeds", adder, english.Number(missing))
 	}
-	return fmt.Errorf("the export is incomplete: the engine no longer has %s of the rows", numberText(missing))
+	return fmt.Errorf("the export is incomplete: the engine no longer has %s of the rows", english.Number(missing))
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/heddle-io/heddle/internal/flow/openflows"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // errLimitReached ends an export at its limit.
@@ -47,7 +48,7 @@ func (p *program) exportFlows(ctx context.Context, words []string, limit int) er
 		return err
 	})
 	if errors.Is(err, errLimitReached) {
-		p.say(fmt.Sprintf("only the first %s flows were exported; raise --limit to get more", numberText(count)))
+		p.say(fmt.Sprintf("only the first %s flows were exported; raise --limit to get more", english.Number(count)))
 		err = nil
 	}
 	if err == nil && count == 0 {

@@ -124,7 +124,7 @@ func (p *program) sayIfFlowsAreStopping(ctx context.Context, e *dial.Engine, pl 
 		if errors.Is(err, errFound) {
 			p.say("some cancelled flows still have to run their undo functions, and a stuck flow may delay the cancellation; to find stuck flows: " + p.commandLine("list", "problem:stuck"))
 		} else if errors.Is(err, errSearchLimit) {
-			p.sayf("only the first %s unfinished jobs were checked for cancelled flows that still have to run their undo functions", numberText(maxJobsSearched))
+			p.sayf("only the first %s unfinished jobs were checked for cancelled flows that still have to run their undo functions", english.Number(maxJobsSearched))
 		}
 		if err != nil {
 			return // the cancel itself is done

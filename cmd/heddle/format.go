@@ -18,8 +18,6 @@ import (
 
 func decimal[N int32 | int64](n N) string { return strconv.FormatInt(int64(n), 10) }
 
-func numberText(n int) string { return english.Number(n) }
-
 // atLeast formats a count, with a plus if it was cut short.
 func atLeast(n int64, more bool) string {
 	if more {

@@ -103,7 +103,7 @@ func (r *retryChange) reviewFiles(ctx context.Context, pl *changePlan) error {
 	}
 	if retried.isIncomplete && retried.hasAny {
 		pl.isUnchecked = true
-		r.p.say(fmt.Sprintf("only the first %s jobs were checked for rows of workflow files, which may have been edited, cancelled or excluded", numberText(maxJobsSearched)))
+		r.p.say(fmt.Sprintf("only the first %s jobs were checked for rows of workflow files, which may have been edited, cancelled or excluded", english.Number(maxJobsSearched)))
 	}
 	if len(runs) > maxRunsCompared {
 		pl.isUnchecked = true

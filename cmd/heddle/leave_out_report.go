@@ -81,7 +81,7 @@ func (l *leaveOutCall) printLines(runsSearched int) error {
 	if unmatched := l.result.Unmatched; len(unmatched) > 0 {
 		named := strings.Join(unmatched[:min(len(unmatched), maxAddressesShown)], ", ")
 		if more := len(unmatched) - maxAddressesShown; more > 0 {
-			named += " and " + numberText(more) + " more"
+			named += " and " + english.Number(more) + " more"
 		}
 		lines = append(lines, fmt.Sprintf("matched nobody%s: %s", yet, named))
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/heddle-io/heddle/internal/campaign/report"
+	"github.com/heddle-io/heddle/internal/text/english"
 	"github.com/heddle-io/heddle/internal/text/shell"
 )
 
@@ -54,7 +55,7 @@ func (l *leaveOutCall) noteProblems(run string, found *report.Search) {
 		l.addProblem("cannot determine the recipients of %s/%s, because they come from another job or are hidden from you; the email may still go to these addresses", run, found.Unknown[0])
 	default:
 		l.addProblem("cannot determine the recipients of %s/%s and %s more, "+
-			"because they come from another job or are hidden from you; the emails may still go to these addresses", run, found.Unknown[0], numberText(n-1))
+			"because they come from another job or are hidden from you; the emails may still go to these addresses", run, found.Unknown[0], english.Number(n-1))
 	}
 	for _, e := range found.Emails {
 		if e.Status == report.EmailOfFlow {

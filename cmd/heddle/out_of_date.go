@@ -97,7 +97,7 @@ func repeatedWorkText(plan *heddlev1.Plan) string {
 	case plan.GetRepeats() == 1:
 		return "1 succeeded job or step"
 	}
-	return numberText(int(plan.GetRepeats())) + " succeeded jobs or steps"
+	return english.Number(int(plan.GetRepeats())) + " succeeded jobs or steps"
 }
 
 // planForAdvice is like planOrNil, but returns nil at once while the run is being updated, because a plan would wait for that.

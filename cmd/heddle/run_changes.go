@@ -57,7 +57,7 @@ func (g *rowGroup) add(row rows.Row) {
 		g.firstNames = append(g.firstNames, "...")
 	case g.count > maxRowsNamed:
 	case row.ID == "":
-		g.firstNames = append(g.firstNames, "row "+numberText(row.Number))
+		g.firstNames = append(g.firstNames, "row "+english.Number(row.Number))
 	default:
 		g.firstNames = append(g.firstNames, row.ID)
 	}

@@ -65,7 +65,7 @@ func (b *badRows) check(ctx context.Context, c *correction, entry string, row ro
 	}
 	b.count++
 	if b.count <= report.Named {
-		b.first = append(b.first, fmt.Sprintf("%s: %s: %v", entry, cmp.Or(row.ID, "row "+numberText(row.Number)), err))
+		b.first = append(b.first, fmt.Sprintf("%s: %s: %v", entry, cmp.Or(row.ID, "row "+english.Number(row.Number)), err))
 	}
 }
 

@@ -31,9 +31,9 @@ func (l *listDiff) reasonToAsk() string {
 	file := l.entry.Rows.File
 	switch {
 	case 2*n > l.rowCount && n > 1, n == l.rowCount && n > 0:
-		return fmt.Sprintf("this would drop %s of the run's %s", numberText(n), english.Count(l.rowCount, "row"))
+		return fmt.Sprintf("this would drop %s of the run's %s", english.Number(n), english.Count(l.rowCount, "row"))
 	case missing > maxGoneWithoutAsking && 10*missing > l.rowCount:
-		return fmt.Sprintf("%s lacks %s of the run's %s, so the file may have been truncated", file, numberText(missing), english.Count(l.rowCount, "row"))
+		return fmt.Sprintf("%s lacks %s of the run's %s, so the file may have been truncated", file, english.Number(missing), english.Count(l.rowCount, "row"))
 	case missing > 0 && l.entry.Rows.LeftOut[rows.Bad] > l.badBefore:
 		return file + " has new invalid rows, so a malformed row could be mistaken for a row that you removed"
 	}
@@ -205,7 +205,7 @@ func (r *fileRun) dropFromList(ctx context.Context, run *report.Run, d *listDiff
 		line += "; " + english.Count(running, "other email") + " already being sent may still arrive"
 	}
 	if d.alreadySent > 0 {
-		line += "; already sent: " + numberText(d.alreadySent)
+		line += "; already sent: " + english.Number(d.alreadySent)
 	}
 	r.sayf("%s", line)
 	return nil

@@ -142,7 +142,7 @@ func failureLines(sum *report.Sum, indent string) (lines []string) {
 		if g == nil || g.Count == 0 {
 			return
 		}
-		lines = append(lines, indent+numberText(g.Count)+" "+title+":")
+		lines = append(lines, indent+english.Number(g.Count)+" "+title+":")
 		for _, c := range g.First {
 			if withErrors {
 				c.Name += ": " + c.Error
@@ -150,7 +150,7 @@ func failureLines(sum *report.Sum, indent string) (lines []string) {
 			lines = append(lines, indent+"  "+c.Name)
 		}
 		if more := g.Count - len(g.First); more > 0 {
-			lines = append(lines, indent+"  and "+numberText(more)+" more; the export lists them all")
+			lines = append(lines, indent+"  and "+english.Number(more)+" more; the export lists them all")
 		}
 	}
 	addGroup(report.Failed, &sum.Failed, true)

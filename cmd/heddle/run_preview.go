@@ -145,7 +145,7 @@ func (r *fileRun) entryText(e *workfile.Entry) string {
 	text := e.Kind + " for " + english.Count(e.Rows.Jobs, "row")
 	var sizes []string
 	for _, size := range e.Stages() {
-		sizes = append(sizes, numberText(size))
+		sizes = append(sizes, english.Number(size))
 	}
 	if len(sizes) == 1 {
 		return text

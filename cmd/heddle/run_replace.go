@@ -14,6 +14,7 @@ import (
 	"github.com/heddle-io/heddle/internal/campaign/report"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
 	"github.com/heddle-io/heddle/internal/protocol/bounds"
+	"github.com/heddle-io/heddle/internal/text/english"
 )
 
 // hasSideEffects reports whether jobs of a kind do something outside the engine. Waits, templates and jobs that read a file do not.
@@ -91,7 +92,7 @@ func (r *fileRun) checkReplacement(ctx context.Context, run *report.Run) error {
 	if size := graph.LargestArgs(); size > maxBytes {
 		return usageErrorf("a job's arguments would be %s bytes including its files, but the engine's default limit is %s; "+
 			"make the job smaller or, if your engine allows more, cancel and delete the run manually",
-			numberText(size), numberText(maxBytes))
+			english.Number(size), english.Number(maxBytes))
 	}
 	if err := r.checkReaders(ctx, r.e, r.file); err != nil {
 		return err

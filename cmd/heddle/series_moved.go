@@ -25,7 +25,7 @@ func (p *program) warnOfMovedSeries(ctx context.Context, e *dial.Engine, file *w
 		name, path := entry.Run.Ahead.Name, entry.Run.File
 		runsByPath, err := openRowsByPath(ctx, e, name)
 		if errors.Is(err, errSearchLimit) {
-			p.sayf("only the first %s waiting jobs were checked for rows of %s that use an old location of its files", numberText(maxJobsSearched), name)
+			p.sayf("only the first %s waiting jobs were checked for rows of %s that use an old location of its files", english.Number(maxJobsSearched), name)
 		} else if err != nil && !isDenied(err) {
 			return err
 		}
