@@ -36,8 +36,8 @@ func (l *Leader) runCascades(ctx context.Context) {
 	}
 }
 
-// advanceCascade does the next chunk of a cascade, and reports whether there is more to do. The dispatcher grants no
-// job of the workflow meanwhile. Otherwise the transaction could end a job as not running that has just been leased.
+// advanceCascade does the next chunk of a cascade, and reports whether there is more to do. Once the store has asked for
+// the leases, the dispatcher grants no job of the workflow. Otherwise the transaction could end a job as not running that has just been leased.
 func (l *Leader) advanceCascade(ctx context.Context) (more bool, err error) {
 	reign, leading := l.cfg.Reign()
 	if !leading {

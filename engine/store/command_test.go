@@ -56,7 +56,7 @@ func TestCancelHugeBatch(t *testing.T) {
 			t.Fatalf("the counter is %d off after step %d", n, steps)
 		}
 	}
-	if steps != 2 || len(tell) != 2 || gone != members-2 {
+	if steps != members/int(s.thresholds.CascadeChunk) || len(tell) != 2 || gone != members-2 {
 		t.Errorf("%d steps told %v and took %d", steps, tell, gone)
 	}
 	if n := queryInt(t, s, `SELECT count(*) FROM jobs WHERE flags & 32 <> 0`); n != 2 {
@@ -133,7 +133,9 @@ func TestStartHugeBatch(t *testing.T) {
 	}
 	next := int32(3)
 	for _, want := range []int{20, 20, 10} {
-		eff, more, err := s.AdvanceCascades(ctx, reign, nil)
+		eff, more, err := s.AdvanceCascades(ctx, reign, func(uid.Workflow) (Leases, error) {
+			return nil, errors.New("the chunk has asked for the leases, which keeps earlier members from starting")
+		})
 		if err != nil || !more || len(eff.Ready) != want {
 			t.Fatalf("%d rows, more %v, %v", len(eff.Ready), more, err)
 		}

@@ -31,7 +31,7 @@ func (s *Store) Cancelling(ctx context.Context) ([]uid.Workflow, error) {
 // cascades of the same workflow that come next. more is true if there was a cascade, so the caller should call again.
 //
 // leasesOf returns the leases of a workflow: a job that has one is asked to cancel, and not ended at once. If leasesOf
-// fails, nothing changes.
+// fails, nothing changes. It is not called for a chunk that only starts blocked jobs.
 func (s *Store) AdvanceCascades(ctx context.Context, reign model.Reign, leasesOf func(uid.Workflow) (Leases, error)) (effects model.Effects, more bool, err error) {
 	oldest, err := s.urgentQueries.OldestCascades(ctx, maxCascadesPerTx)
 	if err != nil {
@@ -101,6 +101,12 @@ func (s *Store) advanceCascadesOf(ctx context.Context, reign model.Reign, id uid
 		}
 		g.events = append(g.events, event)
 	}
+	// Asking for the leases keeps the run's jobs from starting. If this try needs no further rows, the graph is decided without them.
+	if g.startsOnlyBlockedJobs(chunks) {
+		if refusal := g.tryDecide(&loadRequest{}); refusal != nil {
+			return effects, nil, refusal
+		}
+	}
 	if err := graphs.decideOne(ctx, tx, id, leasesOf); err != nil {
 		return effects, nil, err
 	}
@@ -122,6 +128,21 @@ func (s *Store) advanceCascadesOf(ctx context.Context, reign model.Reign, id uid
 		return effects, nil, err
 	}
 	return writer.effects.build(), advanced, nil
+}
+
+// startsOnlyBlockedJobs reports whether all chunks start their batches, and none of the loaded jobs can have a lease.
+func (g *graph) startsOnlyBlockedJobs(chunks []*cascadeChunk) bool {
+	for _, chunk := range chunks {
+		if chunk.isReset || g.rows[chunk.batch].before.Cascade != dag.CascadeStart {
+			return false
+		}
+	}
+	for _, row := range g.rows {
+		if !row.before.IsBatch && row.before.State == dag.Released {
+			return false
+		}
+	}
+	return len(chunks) > 0
 }
 
 // chooseCascades chooses the cascades that one transaction advances. The first is always chosen, and the others as long

@@ -30,7 +30,7 @@ var defaultWrites = Writes{
 	CascadeLimit:     dag.CascadeLimit,
 	ResetLimit:       dag.ResetLimit,
 	AddedWaiterLimit: dag.AddedWaiterLimit,
-	CascadeChunk:     10_000, // takes about 60 ms
+	CascadeChunk:     2500, // the first members of a batch, and the run's reports, wait for one chunk
 	OperationPage:    500,
 	MinJobsToCopy:    1000,
 	ChunkWait:        10 * time.Second,

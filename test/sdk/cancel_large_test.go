@@ -19,7 +19,7 @@ func TestLargeCancellationStartsNoMember(t *testing.T) {
 
 func checkLargeCancellations(t *testing.T, withTakeover bool) {
 	p, db := openWithTables(t)
-	const members, chunkSize = dag.CascadeLimit + 1, 10_000
+	const members, chunkSize = dag.CascadeLimit + 1, 2500
 	send := heddle.NewKind[string, heddle.None]("send")
 	sender := heddle.NewFlowKind[string, heddle.None]("sender")
 	giveUp := heddle.NewSignal[bool]("give-up")
