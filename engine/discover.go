@@ -139,7 +139,7 @@ func (e *Engine) claimDatabase(ctx context.Context) error {
 	}
 	if !e.cfg.Adopt {
 		return fmt.Errorf("%w; if this database is a copy, or if you have stopped that cluster permanently, "+
-			"start once with Adopt; jobs that were running in that cluster will run again",
+			"start once with Adopt; if jobs may have been running in that cluster, they run again after \"heddle cluster resume\"",
 			&takeover.ForeignError{Owner: owner, Cluster: own})
 	}
 	const mayHold = true

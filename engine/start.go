@@ -163,7 +163,7 @@ func (e *Engine) waitForFirstReign(ctx context.Context) error {
 		if !errors.Is(err, ErrForeign) {
 			return fmt.Errorf("this node cannot lead: %w", err)
 		}
-		return fmt.Errorf("%w; if the data directory of that cluster is lost permanently, start once with Adopt; jobs that were running in that cluster will run again", err)
+		return fmt.Errorf("%w; if the data directory of that cluster is lost permanently, start once with Adopt; if jobs may have been running in that cluster, they run again after \"heddle cluster resume\"", err)
 	case err := <-e.fatal:
 		return err
 	case <-ctx.Done():

@@ -146,7 +146,7 @@ func (f *foreign) trouble() string {
 	}
 	if foreign := (*takeover.ForeignError)(nil); errors.As(f.now, &foreign) {
 		return fmt.Sprintf("%v: give this cluster its own database or, if the other cluster is gone permanently, "+
-			"run \"heddle cluster adopt --owner %s\"; jobs that were running in that cluster will run again", foreign, foreign.Owner)
+			"run \"heddle cluster adopt --owner %s\"; if jobs may have been running in that cluster, they run again after \"heddle cluster resume\"", foreign, foreign.Owner)
 	}
 	return store.WithAdvice(f.now).Error()
 }

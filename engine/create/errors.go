@@ -3,19 +3,24 @@ package create
 import (
 	"errors"
 	"fmt"
+	"strings"
 
 	"github.com/heddle-io/heddle/dag"
 	"github.com/heddle-io/heddle/engine/model"
 )
 
 // classifiedError is an error of package dag that also matches an error of package model, its class.
+// Package dag has a line for each fault, which this error joins into one.
 type classifiedError struct{ class, err error }
 
 // WithClass returns an error that has the text of err, and that errors.Is also finds to be class, such as
 // model.ErrInvalid. It is for errors whose text already begins with that of the class.
 func WithClass(class, err error) error { return classifiedError{class, err} }
 
-func (e classifiedError) Error() string   { return e.err.Error() }
+func (e classifiedError) Error() string {
+	return strings.ReplaceAll(e.err.Error(), "\n"+dag.ErrInvalid.Error()+": ", "; ")
+}
+
 func (e classifiedError) Unwrap() []error { return []error{e.class, e.err} }
 
 // AsInvalid returns an error that matches model.ErrInvalid, and whose text begins with that of model.ErrInvalid once.

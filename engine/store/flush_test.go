@@ -397,6 +397,17 @@ func TestFlushReturnedGraph(t *testing.T) {
 			t.Errorf("%+v, %d open nodes", answers, jobs(row.Job.Workflow))
 		}
 	})
+	t.Run("with two faults gets one line", func(t *testing.T) {
+		f := finish(submitOne(t, s, lone("a")).Ready[0], model.EndSucceeded)
+		f.Then = &model.Chunk{Nodes: []model.NewNode{named("x", job("a")), named("x", job("a")), named("y", job("a")), named("y", job("a"))}}
+		answers, _, err := s.Flush(ctx, reign, []model.Finish{f})
+		if err != nil || answers[0].Err == nil {
+			t.Fatalf("%+v, %v", answers, err)
+		}
+		if text := answers[0].Err.Error(); !strings.Contains(text, `"x"`) || !strings.Contains(text, `"y"`) || strings.Contains(text, "\n") {
+			t.Errorf("the error is %q", text)
+		}
+	})
 	t.Run("several into one workflow", func(t *testing.T) {
 		out := submitOne(t, s, graphOf([]model.NewNode{job("a"), job("b"), job("c")}))
 		var items []model.Finish
