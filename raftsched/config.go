@@ -47,7 +47,7 @@ type Config struct {
 
 	// SessionTTL is how long a session may go without a heartbeat before it is lost. Default 15 s.
 	SessionTTL time.Duration
-	// Window is how many rows of one stream are read ahead. Default 2,000.
+	// Window is how many rows of one stream are read ahead. A stream keeps up to four times as many. Default 2,000.
 	Window int
 	// MaxGrants is the largest number of grants in one log entry. Default 4,096.
 	MaxGrants int

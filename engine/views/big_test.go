@@ -381,11 +381,11 @@ func (f *big) graphs(add func(string, func(context.Context) (int, error))) {
 			return len(e.GetEvents()), err
 		})
 		of("nodes", func(ctx context.Context) (int, error) {
-			n, err := f.Nodes(ctx, id, AllNodes, &heddlev1.NodesRequest{})
+			n, err := f.Nodes(ctx, id, AllNodes, &heddlev1.NodesRequest{}, nil)
 			return len(n.GetJobs()), err
 		})
 		of("nodes/skipped", func(ctx context.Context) (int, error) {
-			n, err := f.Nodes(ctx, id, AllNodes, &heddlev1.NodesRequest{States: []heddlev1.State{heddlev1.State_STATE_SKIPPED}})
+			n, err := f.Nodes(ctx, id, AllNodes, &heddlev1.NodesRequest{States: []heddlev1.State{heddlev1.State_STATE_SKIPPED}}, nil)
 			return len(n.GetJobs()), err
 		})
 		for what, node := range map[string]int32{"start": 1, "batch": 2, "last": 100_012} {

@@ -64,7 +64,7 @@ func look(t *testing.T, s *opened, id uid.Workflow, node int32) *heddlev1.Job {
 // checkAttemptsOnPage checks that a page of nodes has the same attempts as the job's own view.
 func checkAttemptsOnPage(t *testing.T, s *opened, id uid.Workflow, job *heddlev1.Job) {
 	t.Helper()
-	page, err := s.Nodes(t.Context(), id, dag.NoBatch, &heddlev1.NodesRequest{PageSize: 500, WithAttempts: true})
+	page, err := s.Nodes(t.Context(), id, dag.NoBatch, &heddlev1.NodesRequest{PageSize: 500, WithAttempts: true}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -78,7 +78,7 @@ func checkAttemptsOnPage(t *testing.T, s *opened, id uid.Workflow, job *heddlev1
 		}
 		onPage.ArgsStart = ""
 	}
-	withoutArgs, err := s.Nodes(t.Context(), id, dag.NoBatch, &heddlev1.NodesRequest{PageSize: 500, WithAttempts: true, WithoutArgs: true})
+	withoutArgs, err := s.Nodes(t.Context(), id, dag.NoBatch, &heddlev1.NodesRequest{PageSize: 500, WithAttempts: true, WithoutArgs: true}, nil)
 	isSame := func(a, b *heddlev1.Job) bool {
 		return a.GetUndone() == b.GetUndone() && a.GetArgsStart() == b.GetArgsStart()
 	}

@@ -74,7 +74,7 @@ func TestReadsRefuseNonsense(t *testing.T) {
 		"history's to":   {func() error { _, err := s.History(ctx, &heddlev1.StatsServiceHistoryRequest{To: odd}); return err }, "to"},
 		"groups' by":     {func() error { _, err := s.JobGroups(ctx, &heddlev1.JobServiceGroupsRequest{By: "x"}); return err }, "by"},
 		"nodes' token": {func() error {
-			_, err := s.Nodes(ctx, id, AllNodes, &heddlev1.NodesRequest{PageToken: paging.Token(paging.Key{ID: newID()})})
+			_, err := s.Nodes(ctx, id, AllNodes, &heddlev1.NodesRequest{PageToken: paging.Token(paging.Key{ID: newID()})}, nil)
 			return err
 		}, "page_token"},
 		"members' token": {func() error {

@@ -181,9 +181,18 @@ func (v *Views) KeepsLock(ctx context.Context, run uid.Workflow) (bool, error) {
 // whyKeeperStays is the reason that a dry run gives for what withoutKeepers leaves out.
 const whyKeeperStays = "it is the keeper of a lock; cancel it without force, which waits for the holders"
 
+// operationRequest is the request that starts an operation, or that counts its jobs.
+type operationRequest interface {
+	GetAction() heddlev1.Action
+	GetForce() bool
+}
+
 // withoutKeepers removes the keepers of locks from the rows of a forced cancellation, and passes each to passOver.
 // A new keeper would grant the lock while it is still held. As with KeepsLock, one that was cancelled before is not spared.
-func (v *Views) withoutKeepers(ctx context.Context, rows []jobRow, passOver func(*jobRow)) (rest []jobRow, err error) {
+func (v *Views) withoutKeepers(ctx context.Context, req operationRequest, rows []jobRow, passOver func(*jobRow)) (rest []jobRow, err error) {
+	if req.GetAction() != heddlev1.Action_ACTION_CANCEL || !req.GetForce() {
+		return rows, nil
+	}
 	rest = rows[:0]
 	for i := range rows {
 		isKeeper := false

@@ -75,7 +75,7 @@ func TestReadsOfADeletedWorkflow(t *testing.T) {
 			return err
 		},
 		"nodes": func(id uid.Workflow) error {
-			_, err := s.Nodes(ctx, id, AllNodes, &heddlev1.NodesRequest{})
+			_, err := s.Nodes(ctx, id, AllNodes, &heddlev1.NodesRequest{}, nil)
 			return err
 		},
 		"job":    func(id uid.Workflow) error { _, err := s.Job(ctx, uid.Job{Workflow: id, Node: 4}); return err },

@@ -23,13 +23,8 @@ const maxEdgesOnPage = 5000
 const AllNodes dag.ID = -1
 
 // Nodes returns a page of a workflow's nodes in the order of their numbers: the direct members of
-// a batch, or all nodes. It includes up to 5,000 edges that lead to those nodes.
-func (v *Views) Nodes(ctx context.Context, id uid.Workflow, batch dag.ID, req *heddlev1.NodesRequest) (*heddlev1.NodesResponse, error) {
-	return v.NodesExcept(ctx, id, batch, req, nil)
-}
-
-// NodesExcept is Nodes for a request that may have row_batches.
-func (v *Views) NodesExcept(ctx context.Context, id uid.Workflow, batch dag.ID, req *heddlev1.NodesRequest, isOther RowFilter) (*heddlev1.NodesResponse, error) {
+// a batch, or all nodes. It includes up to 5,000 edges that lead to those nodes. isOther is needed only if the request has row_batches.
+func (v *Views) Nodes(ctx context.Context, id uid.Workflow, batch dag.ID, req *heddlev1.NodesRequest, isOther RowFilter) (*heddlev1.NodesResponse, error) {
 	v, done, err := v.beginSnapshot(ctx)
 	if err != nil {
 		return nil, err

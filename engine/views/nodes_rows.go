@@ -10,8 +10,11 @@ import (
 	"github.com/heddle-io/heddle/internal/uid"
 )
 
-// maxSkippedPages bounds the time that one request spends in skipOtherRows.
-const maxSkippedPages = 100
+// These bound the time that one request spends in skipOtherRows.
+const (
+	maxSkippedPages = 100
+	maxSkippedBytes = 32 << 20
+)
 
 // RowFilter reports whether a job's headers have a row that the caller does not want.
 type RowFilter func(headers map[string]string) bool
@@ -23,19 +26,20 @@ func (v *Views) skipOtherRows(ctx context.Context, id uid.Workflow, batches []in
 		return after, nil, nil
 	}
 	others := map[int32]bool{}
-	for skipped := 0; ; skipped++ {
+	for skipped, bytes := 0, 0; ; skipped++ {
 		jobs, err := v.readDB.RowsOfJobs(ctx, db.RowsOfJobsParams{WorkflowID: id, After: after, Batches: batches, MaxRows: size})
 		if err != nil {
 			return 0, nil, err
 		}
 		for _, job := range jobs {
+			bytes += len(job.Opts)
 			var options heddlev1.JobOptions
 			_ = proto.Unmarshal(job.Opts, &options) // jobFromRow reports the error
 			if isOther(options.GetHeaders()) {
 				others[job.Node] = true
 			}
 		}
-		if len(others) < int(size) || skipped == maxSkippedPages {
+		if len(others) < int(size) || skipped == maxSkippedPages || bytes > maxSkippedBytes {
 			return after, others, nil
 		}
 		after = jobs[size-1].Node

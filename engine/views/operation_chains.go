@@ -303,8 +303,8 @@ func (v *Views) findNewRuns(ctx context.Context, op *RunningOperation) ([]model.
 	var newRuns []model.OperationJob
 	add := func(rows []jobRow) error {
 		rows, err := v.withoutSharedRuns(ctx, rows, func(*jobRow) {})
-		if err == nil && op.Request.GetAction() == heddlev1.Action_ACTION_CANCEL && op.Request.GetForce() {
-			rows, err = v.withoutKeepers(ctx, rows, func(*jobRow) {})
+		if err == nil {
+			rows, err = v.withoutKeepers(ctx, op.Request, rows, func(*jobRow) {})
 		}
 		if err != nil {
 			return err

@@ -134,8 +134,8 @@ func (v *Views) countSelected(ctx context.Context, req *heddlev1.OperationServic
 	}
 	add := func(rows []jobRow) error {
 		rows, err := v.withoutSharedRuns(ctx, rows, passOverBecause(whySharedRunStays))
-		if err == nil && action == heddlev1.Action_ACTION_CANCEL && req.GetForce() {
-			rows, err = v.withoutKeepers(ctx, rows, passOverBecause(whyKeeperStays))
+		if err == nil {
+			rows, err = v.withoutKeepers(ctx, req, rows, passOverBecause(whyKeeperStays))
 		}
 		if err != nil {
 			return err

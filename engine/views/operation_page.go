@@ -140,11 +140,9 @@ func (v *Views) fillPage(ctx context.Context, op *RunningOperation, page *model.
 		return err
 	}
 	rows = withoutInapplicable(op.Request.GetAction(), rows, func(*jobRow, string) { page.PassedOver++ })
-	if op.Request.GetAction() == heddlev1.Action_ACTION_CANCEL && op.Request.GetForce() {
-		rows, err = v.withoutKeepers(ctx, rows, func(*jobRow) { page.PassedOver++ })
-		if err != nil {
-			return err
-		}
+	rows, err = v.withoutKeepers(ctx, op.Request, rows, func(*jobRow) { page.PassedOver++ })
+	if err != nil {
+		return err
 	}
 	if op.Request.GetAction() == heddlev1.Action_ACTION_CANCEL && !op.Request.GetForce() {
 		rest, err := withoutCleanup(ctx, v.mainDB, rows, 0)

@@ -69,7 +69,7 @@ func allStates(t testing.TB, s *opened, id uid.Workflow) map[int32]heddlev1.Stat
 	states := map[int32]heddlev1.State{}
 	req := &heddlev1.NodesRequest{PageSize: 500}
 	for {
-		page, err := s.Nodes(context.Background(), id, AllNodes, req)
+		page, err := s.Nodes(context.Background(), id, AllNodes, req, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -131,7 +131,7 @@ func TestNodesPages(t *testing.T) {
 	list := func(batch dag.ID, size int32, states ...heddlev1.State) (nodes []int32, edges int) {
 		req := &heddlev1.NodesRequest{PageSize: size, States: states}
 		for {
-			page, err := s.Nodes(ctx, id, batch, req)
+			page, err := s.Nodes(ctx, id, batch, req, nil)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -171,7 +171,7 @@ func TestNodesPages(t *testing.T) {
 	if _, edges := list(AllNodes, 3); edges != 2 {
 		t.Errorf("%d edges", edges)
 	}
-	if _, err := s.Nodes(ctx, newID(), AllNodes, &heddlev1.NodesRequest{}); !errors.Is(err, model.ErrNotFound) {
+	if _, err := s.Nodes(ctx, newID(), AllNodes, &heddlev1.NodesRequest{}, nil); !errors.Is(err, model.ErrNotFound) {
 		t.Errorf("unknown workflow: %v", err)
 	}
 }

@@ -7,7 +7,7 @@ import (
 
 // Config bounds a Dispatcher. A field that is zero takes its default.
 type Config struct {
-	// Window is how many rows of one stream are read ahead. Default 2,000.
+	// Window is how many rows of one stream are read ahead. A stream keeps up to four times as many. Default 2,000.
 	Window int
 	// MaxRows is how many rows of all streams are kept together. Each window gets
 	// an equal part of them, but at least four rows. Default 131,072.

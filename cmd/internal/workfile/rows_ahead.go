@@ -25,6 +25,7 @@ type listRow struct {
 type rowChunk struct {
 	rows     []listRow
 	checking sync.WaitGroup
+	panicked any // the value of a panic in the check, which must fail only the reader's job
 }
 
 // checkAhead yields the rows of a table in their order, and then its error. Meanwhile, other goroutines call check with the
@@ -40,6 +41,9 @@ func (l *listReader) checkAhead(table iter.Seq2[tableRow, error], check func(use
 		yieldAllBut := func(chunks int) bool {
 			for ; len(started) > chunks; started = started[1:] {
 				started[0].checking.Wait()
+				if started[0].panicked != nil {
+					panic(started[0].panicked)
+				}
 				for _, row := range started[0].rows {
 					if !yield(row, nil) {
 						return false
@@ -74,6 +78,7 @@ func (l *listReader) checkAhead(table iter.Seq2[tableRow, error], check func(use
 func startChunk(rows []listRow, check func(used map[string]string) error) *rowChunk {
 	chunk := &rowChunk{rows: rows}
 	chunk.checking.Go(func() {
+		defer func() { chunk.panicked = recover() }()
 		for i := range rows {
 			if row := &rows[i]; row.isCheckedAhead {
 				row.checkErr = check(row.used)

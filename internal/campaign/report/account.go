@@ -208,7 +208,7 @@ func (r *Run) Each(ctx context.Context, doubts bool, do func(Line) error) error 
 	return r.scanFor(ctx, nil, doubts, do)
 }
 
-// scanFor is Each, but lets the engine omit rows that are certainly not for one of the people, if there are any.
+// scanFor is Each, but lets the engine omit rows that are certainly not for one of the people. With no people, nothing is omitted.
 func (r *Run) scanFor(ctx context.Context, people []string, doubts bool, do func(Line) error) error {
 	s := scan{Run: r, doubts: doubts, do: do, lists: map[int32]*List{}, records: map[*List][]int32{}, replaced: map[string]bool{}}
 	for _, l := range r.Lists {

@@ -3,6 +3,7 @@ package rows
 import (
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 )
@@ -43,8 +44,8 @@ func (r Row) MayMatch(keys map[string]bool) bool {
 		if !strings.Contains(cell, "@") {
 			return false
 		}
-		// Any other spelling may have another identity inside a template's angle brackets.
-		isPlain := IsAddress(cell) && cell == strings.TrimSpace(cell) && !strings.ContainsAny(cell, `'"([\`)
+		// Any other spelling may have another identity inside a template's angle brackets. A combining mark may change it on a second pass.
+		isPlain := IsAddress(cell) && cell == strings.TrimSpace(cell) && !strings.ContainsAny(cell, `'"([\`) && !strings.ContainsFunc(cell, unicode.IsMark)
 		return !isPlain || (cell != r.ID && keys[LeaveOutKey("", cell)])
 	})
 }

@@ -10,7 +10,7 @@ import (
 func TestASearchOmitsOnlyRowsThatCannotReachThePerson(t *testing.T) {
 	cells := []string{
 		"", "bob", "ann@example.com", "bob@example.com", "BOB@Example.com", " bob@example.com", "<bob@example.com>", `"bob"@example.com`, "bob@ example.com",
-		"Bob <bob@example.com>", "mailto:b%6Fb@example.com", "'=bob@example.com", "bob@xn--mller-kva.de", "bob@müller.de",
+		"Bob <bob@example.com>", "mailto:b%6Fb@example.com", "'=bob@example.com", "bob@xn--mller-kva.de", "bob@müller.de", "boJ\u030c@example.com",
 	}
 	for recipients, wantsFilter := range map[string]bool{
 		`"to": "${row.email}"`:                              true,
@@ -28,7 +28,7 @@ func TestASearchOmitsOnlyRowsThatCannotReachThePerson(t *testing.T) {
 			t.Errorf("ReachesOnlyByCells is %t for %s", got, recipients)
 		}
 		for _, who := range cells[2:] {
-			keys := KeySet(SearchKeys([]string{who}))
+			keys := KeySet(SearchKeys([]string{Identity(who)}))
 			for _, cell := range cells {
 				row := Row{ID: "7", Cells: []string{cell}}
 				isReached := slices.Contains(m.OfCells([]string{"email"}, row).Own, Identity(who))
