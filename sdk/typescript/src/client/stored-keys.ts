@@ -1,6 +1,6 @@
 // If uniqueByArgs is a stored default of a kind, the engine makes the key from the arguments that it gets. Where a schema has edited
 // those, the client has to send the key of the arguments as they were passed. So it needs to know these kinds.
-import { DeniedError, UnavailableError } from "../errors.js";
+import { DeniedError } from "../errors.js";
 import { KindService } from "../gen/heddle/v1/kind_pb.js";
 import { unlessAborted } from "../rpc/abort.js";
 import type { Connection } from "../rpc/connection.js";
@@ -34,9 +34,9 @@ export class StoredKeys {
       this.#expiresAt = performance.now() + keepMs;
       return new Set(kinds.flatMap(({ defaults }) => (defaults?.uniqueByArgs ? [defaults.kind] : [])));
     } catch (error) {
-      if (!(error instanceof DeniedError)) this.forget();
-      if (error instanceof UnavailableError) throw error;
-      return new Set();
+      if (error instanceof DeniedError) return new Set();
+      this.forget();
+      throw error;
     }
   }
 }
