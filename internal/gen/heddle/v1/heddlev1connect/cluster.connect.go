@@ -73,7 +73,7 @@ type ClusterServiceClient interface {
 	// data is permanently lost.
 	Adopt(context.Context, *connect.Request[v1.ClusterServiceAdoptRequest]) (*connect.Response[v1.ClusterServiceAdoptResponse], error)
 	// Resume ends the cluster's hold, so that jobs and scheduled runs start again. A cluster is on hold if its database
-	// was copied or restored, or if an engine was started with --paused. Paused queues and schedules stay paused.
+	// was copied, restored or adopted, or if an engine was started with --paused. Paused queues and schedules stay paused.
 	Resume(context.Context, *connect.Request[v1.ClusterServiceResumeRequest]) (*connect.Response[v1.ClusterServiceResumeResponse], error)
 }
 
@@ -168,7 +168,7 @@ type ClusterServiceHandler interface {
 	// data is permanently lost.
 	Adopt(context.Context, *connect.Request[v1.ClusterServiceAdoptRequest]) (*connect.Response[v1.ClusterServiceAdoptResponse], error)
 	// Resume ends the cluster's hold, so that jobs and scheduled runs start again. A cluster is on hold if its database
-	// was copied or restored, or if an engine was started with --paused. Paused queues and schedules stay paused.
+	// was copied, restored or adopted, or if an engine was started with --paused. Paused queues and schedules stay paused.
 	Resume(context.Context, *connect.Request[v1.ClusterServiceResumeRequest]) (*connect.Response[v1.ClusterServiceResumeResponse], error)
 }
 

@@ -915,7 +915,7 @@ export const ClusterService: GenService<{
   },
   /**
    * Resume ends the cluster's hold, so that jobs and scheduled runs start again. A cluster is on hold if its database
-   * was copied or restored, or if an engine was started with --paused. Paused queues and schedules stay paused.
+   * was copied, restored or adopted, or if an engine was started with --paused. Paused queues and schedules stay paused.
    *
    * @generated from rpc heddle.v1.ClusterService.Resume
    */
