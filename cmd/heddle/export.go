@@ -178,7 +178,7 @@ func (x *runExport) cellsOf(l report.Line) []string {
 	if !isSelected || !isRow && len(x.columnIndexes) > 0 {
 		return nil
 	}
-	cells := x.columns.arrange(l.Row.Cells, indexes)
+	cells := x.columns.arrange(l.CurrentCells(), indexes)
 	if !isRow {
 		cells[0] = l.Job.GetName()
 		cells[1] = l.Job.GetKind()

@@ -62,7 +62,7 @@ type seriesTable struct {
 
 func (t *seriesTable) add(l report.SeriesLine) {
 	indexes := t.columns.add(l.Row.Columns)
-	cells := t.columns.arrange(l.Row.Cells, indexes)
+	cells := t.columns.arrange(l.CurrentCells(), indexes)
 	if last := len(t.cells) - 1; last >= 0 && slices.Equal(t.cells[last], cells) {
 		cells = t.cells[last] // the lines of one row share their memory
 	}

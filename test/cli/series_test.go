@@ -335,7 +335,8 @@ func TestASeries(t *testing.T) {
 		o.want(o.heddle("", "retry", job, "--dry-run"), exitDone, "retried with their stored row values and template", job+" --set")
 		o.want(o.heddle("", "retry", job, "--set", "email=here@example.com", "--wait"), exitDone)
 		o.wantMails("here")
-		o.wantTable(o.table("receipts", "heddle_status", "heddle_error"), `succeeded|retried with other values: {"email":"here@example.com"}`)
+		o.wantTable(o.table("receipts", "email", "heddle_status", "heddle_error"),
+			`here@example.com|succeeded|retried with other values: {"email":"here@example.com"} instead of {"email":"gone@example.com"}`)
 	})
 
 	t.Run("a letter reads the result of an earlier job, and another file runs the series", func(t *testing.T) {

@@ -56,7 +56,8 @@ var Doubts = []string{MayHaveBeenDelivered, MayHaveGoneTwice, MayHaveRun, MayHav
 type Line struct {
 	// List is nil for a job that is not a row.
 	List *List
-	Row  rows.Row
+	// Row is as it was read, because its ID links it to the same row in other lists. See CurrentCells.
+	Row rows.Row
 	// Job is nil for a row that was left out when its list was read.
 	Job           *heddlev1.Job
 	Status, Error string
@@ -64,6 +65,7 @@ type Line struct {
 
 	// mayHaveNewArgs is set if a retry or rerun may have replaced the job's arguments, and with them the row's cells.
 	mayHaveNewArgs bool
+	correctedCells []string // nil unless noteCorrection was called
 }
 
 // MaySend reports whether the line's job may still run, perhaps after a retry.
@@ -431,8 +433,8 @@ func (s *scan) lookBack(ctx context.Context, line *Line) error {
 			}
 		}
 		isOfSeries := line.Row.Columns != nil
-		if len(whole.GetFormerArgs()) > 0 && (line.List != nil || isOfSeries) { // its cells are those that were read
-			line.Error = strings.TrimSuffix("retried with other values: "+string(valuesOf(whole))+"; "+line.Error, "; ")
+		if len(whole.GetFormerArgs()) > 0 && (line.List != nil || isOfSeries) {
+			line.noteCorrection(whole)
 		}
 	}
 	once, twice := MayHaveRun, MayHaveRunTwice
@@ -459,13 +461,4 @@ func (s *scan) withHistory(ctx context.Context, job *heddlev1.Job) (*heddlev1.Jo
 		return job, nil
 	}
 	return s.Job(ctx, job.GetNode())
-}
-
-// valuesOf returns the cells in the arguments of a job, or else all of its arguments.
-func valuesOf(job *heddlev1.Job) []byte {
-	var call placeholder.Call
-	if json.Unmarshal(job.GetArgs(), &call) != nil || call.Row == nil {
-		return job.GetArgs()
-	}
-	return placeholder.JSON(call.Row)
 }
