@@ -133,7 +133,7 @@ func (r *retryChange) warnOfSkippedWork(ctx context.Context, pl *changePlan) err
 		}
 	}
 	if group.count > 0 {
-		r.p.say(fmt.Sprintf("warning: this retry does not send %s %s. However, it starts the downstream jobs that those rows were blocking, so more jobs may run than this command reports",
+		r.p.say(fmt.Sprintf("warning: this retry does not send %s %s. If those rows were blocking other jobs, it starts them, although this command does not count them",
 			english.Count(group.count, "excluded row"), group.names()))
 	}
 	return nil

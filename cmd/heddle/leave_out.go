@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -16,7 +17,9 @@ import (
 	"github.com/heddle-io/heddle/internal/campaign/placeholder"
 	"github.com/heddle-io/heddle/internal/campaign/report"
 	"github.com/heddle-io/heddle/internal/campaign/rows"
+	"github.com/heddle-io/heddle/internal/campaign/series"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
 )
 
 // leaveOutCall is one run of heddle leave-out.
@@ -77,7 +80,7 @@ heddle leave-out --all --file unsubscribed.csv`,
 		SuggestFor: []string{"unsubscribe", "exclude", "suppress", "drop", "leaveout"},
 	}
 	flags := cmd.Flags()
-	flags.BoolVar(&l.all, "all", false, "apply to every run that still has emails to send or a nested workflow file to read")
+	flags.BoolVar(&l.all, "all", false, "apply to every run that may still send emails, including those of rows that are added later")
 	flags.StringVar(&l.file, "file", "", "read the addresses or row IDs from this `file`, which has the format of a suppression list")
 	flags.BoolVar(&l.dryRun, "dry-run", false, "show what would change without changing it")
 	flags.BoolVarP(&l.yes, "yes", "y", false, "do not ask for confirmation before stopping the emails of several entries or runs")
@@ -101,7 +104,11 @@ func (l *leaveOutCall) execute(ctx context.Context, e *dial.Engine, args []strin
 	if err != nil {
 		return err
 	}
-	if err := l.confirmEntries(ctx, targets); err != nil {
+	idle, err := l.findIdleCampaigns(ctx, targets)
+	if err != nil {
+		return err
+	}
+	if err := l.confirmEntries(ctx, targets, idle); err != nil {
 		return err
 	}
 	for _, target := range targets {
@@ -113,6 +120,9 @@ func (l *leaveOutCall) execute(ctx context.Context, e *dial.Engine, args []strin
 			l.say("some recipients are not excluded yet; it is safe to repeat the command")
 			return err
 		}
+	}
+	if err := l.leaveOutOfAddedRows(ctx, idle); err != nil {
+		return err
 	}
 	if !l.all {
 		if err := l.warnOfOtherRuns(ctx, targets); err != nil {
@@ -149,12 +159,12 @@ func (l *leaveOutCall) readPeople(args []string) error {
 	for _, who := range args {
 		who = strings.TrimSpace(who)
 		identity := rows.Identity(who)
-		switch isAddress := rows.IsAddress(identity); {
+		switch {
 		case who == "":
 			return usageErrorf("an address is empty")
-		case strings.Contains(who, "@") && !isAddress:
-			return usageErrorf("%q is not a single address; pass each address as a separate argument, or on its own line", who)
-		case l.all && !isAddress:
+		case rows.IsMalformedAddress(who):
+			return usageErrorf("%q is not a single address; pass each address as a separate argument or on its own line, without punctuation around it", who)
+		case l.all && !rows.IsAddress(identity):
 			return usageErrorf("%q is not an address; --all does not accept row IDs, because other lists may use the same IDs for other people", who)
 		}
 		if l.typedByIdentity[identity] == "" {
@@ -181,6 +191,39 @@ func (l *leaveOutCall) findRuns(ctx context.Context, id string) ([]node, error) 
 		return []node{target}, err
 	}
 	return l.runsWithMails(ctx, unsentStates, math.MaxInt, l.mayConcernPeople)
+}
+
+// findIdleCampaigns returns, with --all, the other runs to which --add-rows can give more rows. It maps their IDs to their names.
+func (l *leaveOutCall) findIdleCampaigns(ctx context.Context, targets []node) (map[string]string, error) {
+	if !l.all {
+		return nil, nil
+	}
+	idle := map[string]string{}
+	templates := &heddlev1.JobFilter{Kind: new(builtin.RecordKind), Name: new(builtin.TemplateName)}
+	err := l.eachJobOf(ctx, l.e, templates, "campaigns", func(job *heddlev1.Job) error {
+		if job.GetWorkflowUnique() != "" && !series.IsKey(job.GetWorkflowUnique()) {
+			idle[job.GetWorkflowId()] = job.GetWorkflow()
+		}
+		return nil
+	})
+	for _, target := range targets {
+		delete(idle, target.workflow)
+	}
+	return idle, err
+}
+
+// leaveOutOfAddedRows excludes the people from the rows that some runs get later. It does not read the runs.
+func (l *leaveOutCall) leaveOutOfAddedRows(ctx context.Context, runs map[string]string) error {
+	if l.dryRun {
+		return nil
+	}
+	for id := range runs {
+		err := l.openRun(ctx, l.e, id).ExcludeFromLaterRows(ctx, l.people, "", l.note)
+		if err != nil && connect.CodeOf(err) != connect.CodeNotFound { // Retention may have removed it meanwhile.
+			return fmt.Errorf("the unsent emails are stopped, but --add-rows could still add these recipients to %s: %w", l.shortID(id), err)
+		}
+	}
+	return nil
 }
 
 var unsentStates = slices.Concat(openStates, failedOrCancelled, []heddlev1.State{heddlev1.State_STATE_SKIPPED})

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/heddle-io/heddle/cmd/internal/cli/output"
@@ -79,14 +80,14 @@ func (l *leaveOutCall) printLines(runsSearched int) error {
 		}
 	}
 	if unmatched := l.result.Unmatched; len(unmatched) > 0 {
-		named := strings.Join(unmatched[:min(len(unmatched), maxAddressesShown)], ", ")
+		named := strings.Join(mapped(unmatched[:min(len(unmatched), maxAddressesShown)], strconv.Quote), ", ")
 		if more := len(unmatched) - maxAddressesShown; more > 0 {
 			named += " and " + english.Number(more) + " more"
 		}
 		lines = append(lines, fmt.Sprintf("matched nobody%s: %s", yet, named))
 	}
 	if l.all {
-		lines = append(lines, fmt.Sprintf("searched %s with unsent emails; to keep later runs and --add-rows from emailing these addresses, "+
+		lines = append(lines, fmt.Sprintf("searched %s with unsent emails; to keep later runs from emailing these addresses, "+
 			"also add them to the suppression list (`except`)", english.Count(runsSearched, "run")))
 	}
 	if l.dryRun {

@@ -124,8 +124,8 @@ func checkRecipient(who string) error {
 		return wire.Invalid("recipient", "is empty; give an email address or a row ID")
 	case len(who) > maxRecipientBytes:
 		return wire.Invalid("recipient", "has %d bytes, but at most %d are allowed", len(who), maxRecipientBytes)
-	case strings.Contains(who, "@") && !rows.IsAddress(rows.Identity(who)):
-		return wire.Invalid("recipient", "%q is not a single address; make one call for each address", who)
+	case rows.IsMalformedAddress(who):
+		return wire.Invalid("recipient", "%q is not a single address; give one address, without punctuation around it", who)
 	}
 	return nil
 }

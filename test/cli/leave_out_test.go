@@ -29,14 +29,14 @@ func TestLeaveOut(t *testing.T) {
 		o.want(o.heddle("", "leave-out", id, "ann@example.com", "--dry-run"), exitDone, "would be left out: mails/stage-1/ann@", "nothing was changed")
 		o.want(o.heddle("", "cancel", "tag:bob@example.com", "--yes"), exitDone, "leave-out --all bob@example.com")
 		list := o.write("gone.csv", "email\r\nBob <bob@EXAMPLE.com>\r\ncy@example.com\r\ndee@example.com\r\nzed@example.com\r\n")
-		o.want(o.heddle("", "leave-out", id, "--file", list), exitDone, "left out: mails/stage-1/Bob@example.com", "matched nobody: zed@example.com")
+		o.want(o.heddle("", "leave-out", id, "--file", list), exitDone, "left out: mails/stage-1/Bob@example.com", `matched nobody: "zed@example.com"`)
 		o.want(o.heddle("", "run", file, "--replace", "--no-wait"), exitDone)
 		o.write("news.yaml", staged("plain", byEmail, " again"))
 		o.want(o.heddle("", "run", file, "--replace"), exitRefused, "a new run would email them")
 
 		o.want(o.heddle("", "cancel", id), exitDone)
 		o.client.Want(id, "", heddlev1.State_STATE_CANCELLED)
-		o.want(o.heddle("", "leave-out", "--all", "eve@example.com"), exitDone, "left out: mails/stage-3/eve@", "searched 1 run", "to keep later runs and --add-rows from emailing")
+		o.want(o.heddle("", "leave-out", "--all", "eve@example.com"), exitDone, "left out: mails/stage-3/eve@", "searched 1 run", "to keep later runs from emailing")
 		o.want(o.heddle("", "retry", id), exitDone, "this retry sends 1 cancelled row (ann@example.com)")
 		o.want(o.heddle("yes\n", "run", file), exitDone, "5 rows read = 4 left out + 1 succeeded + 0 failed + 0 cancelled + 0 skipped", "left out: 4 later")
 		o.wantMails("ann")
@@ -77,7 +77,7 @@ func TestLeaveOut(t *testing.T) {
 			"  hello: {after: ok, kind: smtp, args: {to: 'Bob <Bob@example.com>', text: Hi}}\n"+
 			"  report: {after: [hello, remind], kind: smtp, args: {to: team@example.com, text: Done}}\n")
 		id := o.id(file)
-		o.want(o.heddle("", "leave-out", id, "bob@example.com", "new@example.com"), exitDone, "left out: hello", "remind has not read its workflow file yet", "matched nobody yet: new@")
+		o.want(o.heddle("", "leave-out", id, "bob@example.com", "new@example.com"), exitDone, "left out: hello", "remind has not read its workflow file yet", `matched nobody yet: "new@`)
 		got := o.heddle("", "leave-out", id+"/remind", "cy@example.com", "-o", "json")
 		var result struct {
 			Runs []struct{ Jobs, Unread []json.RawMessage }
@@ -149,8 +149,8 @@ func TestLeaveOut(t *testing.T) {
 		o.want(o.heddle("yes\n", "run", file), exitFailed, "1 cancelled + 1 skipped")
 		o.want(o.heddle("", "leave-out", id, "ann@example.com"), exitDone)
 		wantNone(t, o.heddle("", "retry", id, "--dry-run"), "excluded row")
-		o.want(o.heddle("", "retry", id, "--include-omitted", "--dry-run"), exitDone, "1 excluded row (ann@example.com). However, it starts the downstream jobs that those rows were blocking")
-		o.want(o.heddle("", "retry", id, "--include-omitted", "--wait"), exitDone, "However, it starts the downstream jobs that those rows were blocking")
+		o.want(o.heddle("", "retry", id, "--include-omitted", "--dry-run"), exitDone, "1 excluded row (ann@example.com). If those rows were blocking other jobs, it starts them")
+		o.want(o.heddle("", "retry", id, "--include-omitted", "--wait"), exitDone, "If those rows were blocking other jobs, it starts them")
 		o.wantMails("bob", "cy")
 	})
 
@@ -178,6 +178,7 @@ func TestLeaveOut(t *testing.T) {
 		o.wantTable(o.table(id, "heddle_status"), "open", "open")
 		o.want(o.heddle("", "leave-out", "--all", "42"), exitUsage, "--all does not accept row IDs")
 		o.want(o.heddle("", "leave-out", id, "ann@example.com, bob@example.com"), exitUsage, "is not a single address")
+		o.want(o.heddle("", "leave-out", id, "ann@example.com."), exitUsage, `"ann@example.com." is not a single address`)
 		o.want(o.heddle("", "leave-out", "ann@example.com", "bob@example.com"), exitUsage, "name the run first")
 		o.want(o.heddle("", "leave-out", id, "--file", o.write("none.txt", "email\n")), exitUsage, "no address")
 
@@ -227,6 +228,23 @@ func TestLeaveOutFindsTheRunsBehindALargeOne(t *testing.T) {
 		t.Errorf("the search for other runs has read %d pages, want one for files and two for emails:\n%s", pages, got.err)
 	}
 	o.want(o.heddle("", "leave-out", "--all", "ann@example.com"), exitDone, "left out: mails/stage-1/ann@", "searched 2 runs")
+}
+
+func TestLeaveOutOfAFinishedCampaignAppliesToAddedRows(t *testing.T) {
+	t.Parallel()
+	o := chainOffice(t)
+	o.write("people.csv", people("ann"))
+	file := o.write("news.yaml", campaign("finished", ""))
+	o.want(o.heddle("", "run", file), exitDone)
+	o.wantMails("ann")
+
+	o.want(o.heddle("", "leave-out", "finished", "bob@example.com"), exitDone)
+	o.want(o.heddle("", "leave-out", "--all", "cy@example.com"), exitDone)
+	o.want(o.heddle("", "leave-out", "--all", "dee@example.com", "--dry-run"), exitDone)
+	o.write("people.csv", people("ann", "bob", "cy", "dee"))
+	o.want(o.heddle("yes\n", "run", file, "--add-rows"), exitDone)
+	o.wantMails("dee")
+	o.want(o.heddle("no\n", "leave-out", "--all", "eve@example.com"), exitRefused, "news (rows that are added later)")
 }
 
 func TestLeaveOutDoesNotFetchTheRowsOfOthers(t *testing.T) {

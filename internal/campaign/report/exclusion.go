@@ -32,7 +32,10 @@ func (r *Run) Exclude(ctx context.Context, people []string, node int32, note str
 	}
 	isOfFile := len(r.Lists)+len(r.Readers) > 0 || (r.Workflow.GetUnique() != "" && !r.Workflow.GetFlow())
 	if isOfFile {
-		if err := s.storeKeys(ctx, note); err != nil {
+		if err := r.ExcludeFromLaterRows(ctx, s.keyed, s.namedPath, note); err != nil {
+			return nil, err
+		}
+		if err := r.Load(ctx); err != nil { // It may have read a file meanwhile.
 			return nil, err
 		}
 	}
@@ -42,18 +45,19 @@ func (r *Run) Exclude(ctx context.Context, people []string, node int32, note str
 	return s, s.leaveOutFound(ctx, note)
 }
 
-// storeKeys makes the run exclude the people from the rows that it gets later.
-func (s *Search) storeKeys(ctx context.Context, note string) error {
-	for people := range slices.Chunk(s.keyed, leftout.MostKeys) {
+// ExcludeFromLaterRows makes the run exclude the people from the rows that it gets later at a path. The path of the whole
+// run is empty. It needs no Load.
+func (r *Run) ExcludeFromLaterRows(ctx context.Context, people []string, path, note string) error {
+	for chunk := range slices.Chunk(people, leftout.MostKeys) {
 		req := &heddlev1.LeaveOutRequest{Note: note}
-		for _, who := range people {
-			req.Keys = append(req.Keys, rows.LeaveOutKey(s.namedPath, who))
+		for _, who := range chunk {
+			req.Keys = append(req.Keys, rows.LeaveOutKey(path, who))
 		}
-		if _, err := s.run.LeaveOut(ctx, req); err != nil {
+		if _, err := r.LeaveOut(ctx, req); err != nil {
 			return err
 		}
 	}
-	return s.run.Load(ctx) // It may have read a file meanwhile.
+	return nil
 }
 
 // leaveOutFound leaves out the jobs that were found. Those that have succeeded are among them, so that no retry repeats them.

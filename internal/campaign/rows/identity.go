@@ -67,6 +67,16 @@ func IsAddress(text string) bool {
 	return local != "" && domain != "" && !strings.ContainsAny(local, " \t\n<>,;:") && !strings.ContainsAny(domain, " \t\n<>,;:@/")
 }
 
+// bareSpelling matches an address that has no brackets or quotes, and no punctuation in its domain but dots and hyphens.
+var bareSpelling = regexp.MustCompile(`^[^()\[\]"]+@([\pL\pM\pN\p{So}_-]+(\.[\pL\pM\pN\p{So}_-]+)*|\[[^\]]+\])$`)
+
+// IsMalformedAddress reports whether a text has an @ but is not exactly one address, as if it was copied together with
+// the period that ends a sentence. Excluding such a text would protect nobody.
+func IsMalformedAddress(text string) bool {
+	address := Identity(text)
+	return strings.Contains(text, "@") && (!IsAddress(address) || !bareSpelling.MatchString(address))
+}
+
 var (
 	protectedStart  = regexp.MustCompile(`^'( *[\t=+\-@＝＋－＠])`)
 	protectedInside = regexp.MustCompile(`([;\t\n][ "]*)'([=@]|[-+][\w.]*[(|=])`)

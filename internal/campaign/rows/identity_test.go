@@ -23,3 +23,16 @@ func TestIdentity(t *testing.T) {
 		}
 	}
 }
+
+func TestIsMalformedAddress(t *testing.T) {
+	for want, texts := range map[bool][]string{
+		true:  {"a@x.de.", "a@x.de,", "a@x.de!", "a@x..de", "(a@x.de)", "(a@x.de", "'a@x.de'", "“a@x.de”", "a@", "a@x.de b@x.de"},
+		false: {"1003", "order 7.", "a@localhost", "o'neil+shop@x-y.de", "Ann <ann@x.de>", "mailto:a@x.de", "zoë@xn--mller-kva.example", "a@[127.0.0.1]"},
+	} {
+		for _, text := range texts {
+			if got := IsMalformedAddress(text); got != want {
+				t.Errorf("IsMalformedAddress(%q) is %v", text, got)
+			}
+		}
+	}
+}
