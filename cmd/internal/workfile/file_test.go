@@ -289,3 +289,19 @@ func TestAnInputMustBeUTF8(t *testing.T) {
 		t.Errorf("the error is %v", err)
 	}
 }
+
+func TestALineThatCannotBeReadDoesNotHideEarlierBadRows(t *testing.T) {
+	f, err := load(t, mailsTo("p.csv", "text: Hi"), "p.csv", "email,name\na@x.de,A\n")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile("p.csv", []byte("email,name\nnobody,A\nb@x.de\nc@x.de,C\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	err = ListCheck{Tell: func(string) {}}.ReadAll(t.Context(), f)
+	for _, want := range []string{`line 2: to: "nobody"`, "line 3 has 1 cell"} {
+		if !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("the error is %v, want %q in it", err, want)
+		}
+	}
+}

@@ -50,17 +50,18 @@ func (c ListCheck) ReadAll(ctx context.Context, f *File) error {
 
 // Read reads the list of one entry, without the rows that are known.
 func (c ListCheck) Read(ctx context.Context, e *Entry, known *Known) error {
-	if err := e.ReadRows(ctx, known); err != nil {
-		return err
-	}
+	readErr := e.ReadRows(ctx, known)
 	list := e.Rows
 	faults, bad := list.Faults, list.LeftOut[rows.Bad]
 	if more := bad - len(faults); more > 0 {
 		faults = append(faults, "and "+english.Count(more, "more bad row"))
 	}
 	if bad > 0 && !c.SkipBad {
-		return fmt.Errorf("%s has %s, so nothing was submitted; fix the rows, or skip them with %s\n%s",
-			e.Each.File, english.Count(bad, "bad row"), c.SkipBadHint, strings.Join(faults, "\n"))
+		return errors.Join(fmt.Errorf("%s has %s, so nothing was submitted; fix the rows, or skip them with %s\n%s",
+			e.Each.File, english.Count(bad, "bad row"), c.SkipBadHint, strings.Join(faults, "\n")), readErr)
+	}
+	if readErr != nil {
+		return readErr
 	}
 	for _, fault := range faults {
 		c.Tell("left out: " + fault)
