@@ -48,6 +48,7 @@ type Builder struct {
 	batchIndex  map[int32]int // the position in batches, by number
 
 	hasLimitedBatch bool
+	isAppended      bool // the root is the batch that Graph.Grow adds to, and the numbers count only the new nodes
 
 	mistakes        []error
 	omittedMistakes int // those beyond maxMistakes
@@ -270,7 +271,7 @@ func (b *Builder) checkName(id int32, name string) {
 // batchLabel is label for a number that may be out of range.
 func (b *Builder) batchLabel(batch int32) string {
 	if batch <= 0 || int(batch) >= len(b.flags) {
-		return "the workflow"
+		return b.label(0)
 	}
 	return b.label(batch)
 }
@@ -456,7 +457,10 @@ func (b *Builder) addMistake(format string, args ...any) {
 
 // label returns how an error message refers to a node: by its path and its number.
 func (b *Builder) label(id int32) string {
-	if id == 0 {
+	switch {
+	case id == 0 && b.isAppended:
+		return "the appended graph"
+	case id == 0:
 		return "the workflow"
 	}
 	word := "job "

@@ -155,6 +155,7 @@ func TestRefusalsNameNodes(t *testing.T) {
 		{"B(m)", "c:wf", dag.Event{Kind: dag.Append, Node: 1}, "batch 1 is cancelled", dag.ErrRefused},
 		{"B(m)", "m+", dag.Event{Kind: dag.Append, Node: 1}, "batch 1 has already finished (succeeded); append to the workflow instead", dag.ErrRefused},
 		{"B(m) x", "", dag.Event{Kind: dag.Append, Node: 1, New: []dag.Node{{ID: 4, Batch: 1}}, Edges: []dag.Edge{{3, 4, 1}}}, "job 3 is outside batch 1", dag.ErrRefused},
+		{"B(m)", "", dag.Event{Kind: dag.Append, Node: 1, New: []dag.Node{{ID: 3, Batch: 1}}, Edges: []dag.Edge{{1, 3, 1}}}, "cannot wait for its own batch 1", dag.ErrRefused},
 		{"a", "", dag.Event{Kind: dag.Append, New: []dag.Node{{ID: 2}}, Edges: []dag.Edge{{2, 1, 1}}}, "must lead to a new node", dag.ErrInvalid},
 		{"a", "", dag.Event{Kind: dag.Append, New: []dag.Node{{ID: 2, Join: 2}}, Edges: []dag.Edge{{1, 2, 1}}}, "node 2 cannot start after 2 of 1", dag.ErrInvalid},
 		{"a", "", dag.Event{Kind: dag.Append, New: []dag.Node{{ID: 2, Batch: 1}}}, "must be in batch 0 or in a new batch", dag.ErrInvalid},

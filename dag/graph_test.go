@@ -211,6 +211,7 @@ func TestGrowNamesMistakes(t *testing.T) {
 	into := dag.Into{Batch: 4, First: 10, Taken: func(name string) bool { return name == "old" }}
 	for want, g := range map[string]dag.Graph{
 		"already has a member named \"old\"": {Nodes: []dag.Def{{Name: "old", Batch: 4}}},
+		"1 and 2 of the appended graph are":  {Nodes: []dag.Def{{Name: "x", Batch: 4}, {Name: "x", Batch: 4}}},
 		"but must be in batch 4 or in a new": {Nodes: []dag.Def{{Batch: 3}}},
 		"must lead to new nodes":             {Nodes: []dag.Def{{Batch: 4}}, Edges: []dag.Edge{{Parent: -1, Child: 2, On: 1}}},
 		"there is no node 10":                {Nodes: []dag.Def{{Batch: 4}}, Edges: []dag.Edge{{Parent: 10, Child: -1, On: 1}}},
