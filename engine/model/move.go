@@ -10,6 +10,7 @@ import (
 
 	"github.com/heddle-io/heddle/dag"
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/protocol/builtin"
 	"github.com/heddle-io/heddle/internal/text/english"
 )
 
@@ -70,6 +71,9 @@ func (c *QueueChanges) NoWorkerWarning(destination string, isServed func(kind st
 		if !isServed(kind) {
 			unserved.Add(strconv.Quote(kind))
 		}
+	}
+	if len(unserved) > 1 { // Users do not know the jobs that keep the templates of their lists.
+		unserved = slices.DeleteFunc(unserved, func(kind string) bool { return kind == strconv.Quote(builtin.RecordKind) })
 	}
 	if len(unserved) == 0 {
 		return ""
