@@ -1,10 +1,17 @@
 package upgrade
 
 import (
+	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
+	"time"
 
+	"connectrpc.com/connect"
+
+	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
+	"github.com/heddle-io/heddle/internal/gen/heddle/v1/heddlev1connect"
 	"github.com/heddle-io/heddle/internal/test/await"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/test/cluster/upgrade/workload"
@@ -38,6 +45,13 @@ var features = []feature{
 	{"0.7.0", openProducers},
 	{"0.7.0", openBatchOptionsAndSkip},
 	{"0.7.0", openRerun},
+	{"0.11.0", openRetention},
+	{"0.11.0", openTenantKeysAndRow},
+	{"0.11.0", openMovedWorkflow},
+	{"0.11.0", openChangedCode},
+	{"0.11.0", openItemRepairs},
+	{"0.11.0", openBulkRetry},
+	{"0.11.0", openPeriods},
 }
 
 // labels returns the labels of the calls with these names in a run.
@@ -102,6 +116,12 @@ func openWorkflows(u *upgraded) func() {
 		u.awaitOutcome(running, heddle.Succeeded)
 		u.awaitResult(running, "total", results("running workflow", "finished", "running", "ready")...)
 		checkEqual(u.t, "the running workflow's jobs", u.status(running).Jobs, heddle.Counts{Total: 10, Succeeded: 8, Failed: 1, Skipped: 1})
+		for job, err := range u.client.Jobs(u.ctx, heddle.JobFilter{WorkflowID: running.ID()}) {
+			u.check(err)
+			if u.isAtLeast("0.11.0") && job.CreatedAt.IsZero() {
+				u.t.Errorf("the job %s has no creation time", job.Args)
+			}
+		}
 
 		open := u.run("open batch")
 		u.check(open.Append(u.ctx, "parts", func(g *heddle.Group) { g.Add(newJob("open batch/second", heddle.JobOptions{Name: "second"})) }))
@@ -153,9 +173,11 @@ func openSchedules(u *upgraded) func() {
 		u.check(err)
 		schedules = append(schedules, fmt.Sprintf("%s, %s, zone %q, paused: %t", schedule.Name, schedule.Cron, schedule.Zone, schedule.Paused))
 	}
-	checkSameLines(u.t, "the schedules", schedules, []string{
-		`active schedule, @every 1m0s, zone "", paused: false`, `paused schedule, 30 2 1 1 *, zone "Europe/Berlin", paused: true`,
-	})
+	want := []string{`active schedule, @every 1m0s, zone "", paused: false`, `paused schedule, 30 2 1 1 *, zone "Europe/Berlin", paused: true`}
+	if u.isAtLeast("0.11.0") {
+		want = append(want, `resumed schedule, @every 1m0s, zone "", paused: false`, `slow schedule, @every 2s, zone "", paused: false`)
+	}
+	checkSameLines(u.t, "the schedules", schedules, want)
 	return func() {
 		// The first occurrence was running, and the others were missed.
 		occurrences := labels("active schedule", "occurrence 0", "occurrence 1", "occurrence 2")
@@ -382,5 +404,122 @@ func openRerun(u *upgraded) func() {
 		u.expectCalls("rerun/load") // it keeps the key that the rerun has given it
 		u.expectNewWork("rerun/total")
 		u.awaitResult(u.run("rerun"), "total", workload.ResultOf("rerun/load"))
+	}
+}
+
+// record.sh has stored the settings, and restoreDatabase changes only the period for runs.
+func openRetention(u *upgraded) func() {
+	audit := heddlev1connect.NewAuditServiceClient(http.DefaultClient, u.url)
+	response, err := audit.List(u.ctx, connect.NewRequest(&heddlev1.AuditServiceListRequest{Action: "change retention"}))
+	u.check(err)
+	var changes []string
+	for _, deed := range response.Msg.GetDeeds() {
+		changes = append(changes, deed.GetNote())
+	}
+	const kept = "rules failed@billing=forever,succeeded@mail-*=2d, audit log forever"
+	checkSameLines(u.t, "the changes of the retention", changes, []string{"runs forever, " + kept + " (was: runs 400d, " + kept + ")"})
+	return func() {}
+}
+
+func openTenantKeysAndRow(u *upgraded) func() {
+	u.checkKeyHolder(u.client, workload.TenantKeyFromArgs, "tenant key from arguments")
+	u.checkKeyHolder(u.client, workload.TenantKeyFromValues, "tenant key from values")
+	checkSameLines(u.t, "the row's tags", u.job(u.run("row")).Tags, []string{workload.RowAlias()})
+	return func() { u.awaitJobs("tenant key from arguments", "tenant key from values", "row") }
+}
+
+func openMovedWorkflow(u *upgraded) func() {
+	run := u.run("moved workflow")
+	u.check(run.Append(u.ctx, "", func(g *heddle.Group) { g.Add(newJob("moved workflow/added", heddle.JobOptions{Name: "added"})) }))
+	u.check(run.Seal(u.ctx, ""))
+	var jobs []string
+	for job, err := range u.client.Jobs(u.ctx, heddle.JobFilter{Tenant: workload.Tenant, WorkflowID: run.ID()}) {
+		u.check(err)
+		jobs = append(jobs, fmt.Sprintf("%s, queue %s, priority %d", job.Name, job.Queue, job.Priority))
+	}
+	checkSameLines(u.t, "the tenant's jobs", jobs, []string{"moved, queue later, priority 1", "added, queue default, priority 1"})
+	return func() {
+		u.expectCalls(labels("moved workflow", "moved", "added")...)
+		u.awaitOutcome(run, heddle.Succeeded)
+	}
+}
+
+func openChangedCode(u *upgraded) func() {
+	return func() {
+		unchanged := u.run("unchanged flow")
+		u.check(workload.Released.Post(u.ctx, unchanged, heddle.None{}))
+		u.expectCalls("unchanged flow/second")
+		u.awaitResult(unchanged, "", results("unchanged flow", "first", "second")...)
+
+		// The other work would run if it had lost the marks of strict calls and typed values.
+		u.awaitReason(u.run("old arguments"), "", "declined")
+		u.check(u.run("old arguments").Cancel(u.ctx))
+		for label, isDeclined := range map[string]bool{
+			"flow with a new step": false, "flow with an old read message": true, "flow with an old unread message": true,
+		} {
+			run := u.run(label)
+			u.check(workload.Released.Post(u.ctx, run, heddle.None{}))
+			var stuck *heddle.Stuck
+			await.Until(u.t, "the "+label+" is stuck", func() bool {
+				stuck = u.status(run).Stuck
+				return stuck != nil
+			})
+			checkEqual(u.t, "whether the "+label+" is declined", stuck.Declined, isDeclined)
+			u.check(run.ForceCancel(u.ctx))
+		}
+	}
+}
+
+func openItemRepairs(u *upgraded) func() {
+	skipped, repeated := u.run("skipped item"), u.run("repeated item")
+	u.awaitOutcome(skipped, heddle.Skipped, "items/render")
+	return func() {
+		u.expectCalls(labels("skipped item", "other", "total")...)
+		u.awaitOutcome(skipped, heddle.Succeeded)
+
+		u.expectCalls("repeated item/render")
+		u.expectNewWork("repeated item/send")
+		u.awaitOutcome(repeated, heddle.Succeeded)
+		var paths []string
+		for _, node := range u.status(repeated).OutOfDate {
+			paths = append(paths, node.Path)
+		}
+		checkSameLines(u.t, "the jobs that are out of date", paths, []string{"total"})
+	}
+}
+
+func openBulkRetry(u *upgraded) func() {
+	return func() {
+		status, err := u.client.Operation(u.runID("bulk retry")).Wait(u.ctx)
+		u.check(err)
+		if len(status.Refused) != 1 || status.Refused[0].ID != u.runID("refunded order") {
+			u.t.Errorf("the refused runs are %+v, want the refunded order", status.Refused)
+		}
+		for _, label := range []string{"tried order", "untried order"} {
+			u.expectCalls(label + "/dispatch")
+			u.awaitOutcome(u.run(label), heddle.Succeeded)
+		}
+	}
+}
+
+func openPeriods(u *upgraded) func() {
+	var skipped time.Time
+	for schedule, err := range u.client.Schedules(u.ctx) {
+		u.check(err)
+		for _, fire := range schedule.Fires {
+			if schedule.Name == "slow schedule" && fire.Fate == heddle.FateSkipped {
+				skipped = fire.At
+			}
+		}
+	}
+	if _, err := u.client.Backfill(u.ctx, "slow schedule", skipped, skipped.Add(time.Second), 0); !errors.Is(err, heddle.ErrRefused) {
+		u.t.Errorf("the backfill of a covered occurrence has returned %v, want ErrRefused", err)
+	}
+	return func() {
+		periods := []string{"slow schedule/1 to 3", "slow schedule/3 to 4", "resumed schedule/0 to 2"}
+		u.expectCalls(periods...)
+		for _, label := range periods {
+			await.Until(u.t, label+" has started", func() bool { return u.app.CountCalls(label) > 0 })
+		}
 	}
 }

@@ -56,6 +56,9 @@ as_postgres initdb --no-sync --auth trust --encoding UTF8 --locale C --username 
 as_postgres pg_ctl start --silent -D postgres/data --log postgres/log -o "-c listen_addresses= -k $work/postgres -p 5432"
 database="postgres://postgres@/postgres?host=$work/postgres&port=5432"
 
+# From 0.11.0 on, the engine stores these settings. The rules match no recorded run.
+export HEDDLE_RETENTION=9600h HEDDLE_RETENTION_RULES='failed@billing=0,succeeded@mail-*=48h' HEDDLE_AUDIT_RETENTION=0
+
 # The long TTL keeps the recorder's session open until the engine has stopped.
 ./engine serve --postgres "$database" --data-dir data-dir --listen 127.0.0.1:0 --session-ttl 5m --allow-anonymous admin >>log 2>&1 &
 engine=$!

@@ -16,6 +16,7 @@ import (
 
 	"github.com/heddle-io/heddle/internal/test/await"
 	"github.com/heddle-io/heddle/internal/test/embedded"
+	"github.com/heddle-io/heddle/internal/test/pgtest"
 	heddle "github.com/heddle-io/heddle/sdk"
 	"github.com/heddle-io/heddle/test/cluster/upgrade/workload"
 	"github.com/heddle-io/heddle/test/harness"
@@ -84,6 +85,7 @@ type upgraded struct {
 	t         *testing.T
 	ctx       context.Context
 	version   string
+	url       string
 	recording workload.Recording
 	app       *workload.App
 	// Only sealedClient has the codecs.
@@ -96,6 +98,10 @@ func openRelease(t *testing.T, version string) *upgraded {
 	t.Helper()
 	dir := filepath.Join(releasesDir, version)
 	config := restoreDatabase(t, dir)
+	if isAtLeast(version, "0.11.0") {
+		// An operation selects rows by their transaction IDs, which an upgrade keeps, but a restore does not.
+		pgtest.Exec(t, config.Postgres, "UPDATE heddle.operations SET seen = pg_current_snapshot()")
+	}
 	config.Ephemeral, config.DataDir = false, t.TempDir()
 	extractTar(t, readGzip(t, filepath.Join(dir, "data-dir.tar.gz")), config.DataDir)
 	e := embedded.Start(t, config)
@@ -103,7 +109,7 @@ func openRelease(t *testing.T, version string) *upgraded {
 	ctx, cancel := context.WithTimeout(t.Context(), await.Patience)
 	t.Cleanup(cancel)
 	u := &upgraded{
-		t: t, ctx: ctx, version: version, app: &workload.App{IsUpgraded: true},
+		t: t, ctx: ctx, version: version, url: "http://" + e.Addr(), app: &workload.App{IsUpgraded: true},
 		client: newClient(t, e), sealedClient: newClient(t, e, workload.Codecs()...),
 	}
 	check(t, u.client.ResumeCluster(ctx)) // the database comes from a dump
@@ -131,14 +137,16 @@ func extractTar(t *testing.T, archive []byte, dir string) {
 	}
 }
 
-func (u *upgraded) isAtLeast(version string) bool {
+func (u *upgraded) isAtLeast(version string) bool { return isAtLeast(u.version, version) }
+
+func isAtLeast(recorded, version string) bool {
 	index := func(version string) int {
 		return slices.IndexFunc(releases, func(r release) bool { return r.version == version })
 	}
 	if index(version) < 0 { // it is not released yet
 		return false
 	}
-	return index(u.version) >= index(version)
+	return index(recorded) >= index(version)
 }
 
 // expectCalls adds to the calls that should follow the upgrade. Each label counts once.
