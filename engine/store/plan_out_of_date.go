@@ -89,7 +89,13 @@ func (g *graph) effectsOnResults() outofdate.Repair {
 		}
 		repair[int32(node.ID)] = outofdate.Effect{
 			Succeeds: succeeds && !node.Replaced, DiscardsWork: startsOver || node.Replaced, IsHeldBack: true, HasChildren: node.HasChildren,
+			IsUnfinished: node.State != dag.Ended,
 		}
+	}
+	for _, lease := range g.leases {
+		effect := repair[lease.Job.Node]
+		effect.IsRunning = true
+		repair[lease.Job.Node] = effect
 	}
 	return repair
 }

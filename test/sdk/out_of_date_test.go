@@ -75,10 +75,20 @@ func (s outOfDateScene) wantListed(run *heddle.Run, want string) {
 // retryWithForecast retries, and compares the paths that both the plan and the response warn about.
 func (s outOfDateScene) retryWithForecast(request *heddlev1.RetryRequest, outOfDate, behind string) {
 	s.t.Helper()
-	commands := []*heddlev1.PlannedCommand{{Command: &heddlev1.PlannedCommand_Retry{Retry: request}}}
-	plan := must(s.operationAPI().Plan(s.ctx, connect.NewRequest(&heddlev1.OperationServicePlanRequest{Commands: commands}))).Msg.GetPlans()[0]
+	planned := s.notesOfPlan(&heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Retry{Retry: request}})
 	response := must(s.rawAPI().Retry(s.ctx, connect.NewRequest(request))).Msg
-	for _, notes := range [][]string{plan.GetNotes(), response.GetNotes()} {
+	s.wantForecast(outOfDate, behind, planned, response.GetNotes())
+}
+
+func (s outOfDateScene) notesOfPlan(commands ...*heddlev1.PlannedCommand) []string {
+	request := connect.NewRequest(&heddlev1.OperationServicePlanRequest{Commands: commands})
+	return must(s.operationAPI().Plan(s.ctx, request)).Msg.GetPlans()[0].GetNotes()
+}
+
+// wantForecast compares the paths that each list of notes warns about.
+func (s outOfDateScene) wantForecast(outOfDate, behind string, lists ...[]string) {
+	s.t.Helper()
+	for _, notes := range lists {
 		for phrase, want := range map[string]string{"will be out of date: ": outOfDate, "may be wrong: ": behind} {
 			found := regexp.MustCompile(phrase + `("[^"]*"(, )?)+`).FindString(strings.Join(notes, " "))
 			if got := strings.ReplaceAll(strings.TrimPrefix(found, phrase), `"`, ""); got != want {
@@ -173,6 +183,74 @@ func TestOutOfDateForecastMatchesStatus(t *testing.T) {
 				must(run.Rerun(s.ctx, n.Path))
 			}
 			s.wantListed(run, "")
+		}
+	}
+	playScenes(t, scenes)
+}
+
+// A report that has not started gets the repaired results, whether the repair ends at once or holds the report back.
+func TestOnlyAReportThatHasStartedIsForecastAsOutOfDate(t *testing.T) {
+	// Each repair returns the notes of its plan.
+	dismiss := func(s outOfDateScene, request *heddlev1.DismissRequest) []string {
+		notes := s.notesOfPlan(&heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Dismiss{Dismiss: request}})
+		must(s.rawAPI().Dismiss(s.ctx, connect.NewRequest(request)))
+		return notes
+	}
+	repairs := map[string]func(s outOfDateScene, id string) []string{
+		"a skip": func(s outOfDateScene, id string) []string {
+			return dismiss(s, &heddlev1.DismissRequest{WorkflowId: id, Path: "parts/bad", Skip: true})
+		},
+		"a dismissal": func(s outOfDateScene, id string) []string {
+			return dismiss(s, &heddlev1.DismissRequest{WorkflowId: id, Path: "parts/bad", ResultJson: "2"})
+		},
+		"a retry": func(s outOfDateScene, id string) []string {
+			request := &heddlev1.RetryRequest{WorkflowId: id, Path: "parts/bad"}
+			notes := s.notesOfPlan(&heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Retry{Retry: request}})
+			must(s.rawAPI().Retry(s.ctx, connect.NewRequest(request)))
+			return notes
+		},
+		"a rerun of one item": func(s outOfDateScene, id string) []string {
+			request := &heddlev1.RerunRequest{WorkflowId: id, Path: "parts/good", Only: true}
+			notes := s.notesOfPlan(&heddlev1.PlannedCommand{Command: &heddlev1.PlannedCommand_Rerun{Rerun: request}})
+			must(s.rawAPI().Rerun(s.ctx, connect.NewRequest(request)))
+			return notes
+		},
+	}
+	scenes := map[string]func(*scene){}
+	for name, repair := range repairs {
+		for state, outOfDate := range map[string]string{"ready": "", "running": "report"} {
+			scenes[name+", while the report is "+state] = func(host *scene) {
+				s := beginOutOfDate(host)
+				started := make(chan struct{}, 1)
+				repairing, finishRepair := context.WithCancel(s.ctx)
+				defer finishRepair()
+				report := heddle.NewKind[heddle.None, heddle.None](s.name + ".late")
+				startWorker := func() {
+					s.work(heddle.WorkerConfig{}, func(w *heddle.Worker) {
+						report.Do(w, func(context.Context, heddle.None) error {
+							started <- struct{}{}
+							<-repairing.Done()
+							return nil
+						})
+					})
+					await.Receive(s.t, "the start of the report", started)
+				}
+				wf := heddle.NewWorkflow(s.name)
+				wf.Add(report.Job(heddle.None{}, heddle.JobOptions{Name: "report"})).After(s.tolerantBatch(&wf.Group, "parts").On(heddle.Always))
+				run := s.submit(wf)
+				must(run.Wait(s.ctx, "parts"))
+				if state == "running" {
+					startWorker()
+				}
+				s.limit.Store(2)
+				s.wantForecast(outOfDate, "", repair(s, run.ID()))
+				if state == "ready" {
+					startWorker()
+				}
+				must(run.Wait(s.ctx, "parts"))
+				finishRepair()
+				s.wantListed(run, outOfDate)
+			}
 		}
 	}
 	playScenes(t, scenes)

@@ -18,6 +18,10 @@ type Repair map[int32]Effect
 type Effect struct {
 	// Succeeds is true if the node is reset, and then gets a new result.
 	Succeeds bool
+	// IsUnfinished is true if the reset node has yet to finish. A dismissal can finish a job and its batches at once.
+	IsUnfinished bool
+	// IsRunning is true if a worker has the job, or may have it.
+	IsRunning bool
 	// DiscardsWork is true if nothing that the node has done so far counts afterwards.
 	DiscardsWork bool
 	// IsHeldBack is true if the node has to wait for the repaired work.
@@ -30,6 +34,12 @@ type Effect struct {
 func (r Repair) keepsResult(reader db.ReadersOfRow) bool {
 	effect := r[reader.Node]
 	return !effect.DiscardsWork && (reader.HasResult || effect.Succeeds || r != nil && reader.IsOpen)
+}
+
+// startsBeforeChange reports whether a reader that is due or running starts before its source has the new result.
+func (r Repair) startsBeforeChange(reader db.ReadersOfRow) bool {
+	effect := r[reader.Node]
+	return !effect.IsHeldBack && (effect.IsRunning || r[reader.Source].IsUnfinished)
 }
 
 // Forecast says what a repair leaves out of date if its jobs succeed.

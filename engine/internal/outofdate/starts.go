@@ -34,9 +34,11 @@ func (s *search) readStartTimes(ctx context.Context, readers []db.ReadersOfRow, 
 		return nil, nil
 	}
 	nodes := make([]int32, len(readers))
+	startsEarly := map[int32]bool{}
 	lastFinish := finishTimes[readers[0].Source]
 	for i, r := range readers {
 		nodes[i] = r.Node
+		startsEarly[r.Node] = startsEarly[r.Node] || s.repair.startsBeforeChange(r)
 		if at := finishTimes[r.Source]; lastFinish.InfinityModifier == pgtype.Finite && (at.InfinityModifier != pgtype.Finite || at.Time.After(lastFinish.Time)) {
 			lastFinish = at
 		}
@@ -51,7 +53,7 @@ func (s *search) readStartTimes(ctx context.Context, readers []db.ReadersOfRow, 
 		if row.StartedAt.Valid {
 			times.add(row.Node, row.StartedAt.Time)
 		}
-		if row.ReadyAt.Valid && !s.repair[row.Node].IsHeldBack {
+		if row.ReadyAt.Valid && startsEarly[row.Node] {
 			times.add(row.Node, row.ReadyAt.Time)
 		}
 		times.addFirstCall(row.Node, row.FirstCall)
