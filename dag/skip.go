@@ -30,7 +30,7 @@ func (d *decider) selectFailures(e *Event) error {
 		}
 	}
 	if len(d.selected) == 0 {
-		return refused("no job in %s has failed; to skip an unfinished job, cancel it, and then skip it by its own path", label(&d.nodes[top]))
+		return refused("no job in %s has failed; to skip an unfinished job, pause the run, cancel the job, skip it by its own path, and resume the run", label(&d.nodes[top]))
 	}
 	slices.Sort(d.selected)
 	return nil
