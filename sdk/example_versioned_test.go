@@ -32,6 +32,7 @@ func ExampleKind_Versioned() {
 	e.Drain()
 	// Output:
 	// waits for newer code: this worker does not know the field "Coupon" in the arguments
+	// if you added it, deploy the new workers
 	// if you removed it, add .Versioned("Coupon") to the declaration of this kind
 	// if you renamed it, keep the old name in a JSON tag instead, or its value is lost
 	// refunded order-7
@@ -67,6 +68,7 @@ func ExampleFlowKind_Versioned() {
 	fmt.Println(sdktest.Result(run, sell, ""))
 	// Output:
 	// waits for newer code: this worker does not know the change "add-postage"
+	// if you added it, deploy the new workers
 	// if you removed it, add .Versioned("add-postage") to the declaration of this kind
 	// 1490
 }

@@ -248,7 +248,7 @@ func TestThePreviewNamesMissingEntries(t *testing.T) {
 		})
 		return r.Preview()
 	}
-	wantSubstring(t, fmt.Sprint(preview("Cents", "Note")), `does not know the change "postage"; if you removed it, add .Versioned("postage", "tax")`)
+	wantSubstring(t, fmt.Sprint(preview("Cents", "Note")), `does not know the change "postage"; if you added it, deploy the new workers; if you removed it, add .Versioned("postage", "tax")`)
 	wantSubstring(t, fmt.Sprint(preview("postage", "tax").Accept("would ignore").Err()), `add .Versioned("Cents", "Note") to the declaration of this kind; if you renamed it`)
 	report := preview("postage", "tax", "Cents", "Note")
 	wantSubstring(t, fmt.Sprint(report.Accept(`would ignore "Cents"`).Err()), `would ignore "Note" and read zero for "Added"`)

@@ -33,6 +33,7 @@ func TestWorkThatWaitsForNewerCode(t *testing.T) {
 		}
 		s.until("status", key+" waits for newer code")
 		s.until("status", why)
+		s.until("status", "if you added it, deploy the new workers; if you removed it, add .Versioned(")
 		s.until("show "+key, "  waits for newer code: "+why)
 		s.until("show "+key, "deploy code that knows")
 		s.until("explain "+key, "deploy code that knows")

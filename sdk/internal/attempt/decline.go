@@ -40,6 +40,7 @@ func (e *UnknownError) Error() string {
 	for i := range names {
 		names[i] = fmt.Sprintf("%.200q", e.Names[i])
 	}
+	text += "; if you added it, deploy the new workers"
 	text += fmt.Sprintf("; if you removed it, add .Versioned(%s) to the declaration of %s", strings.Join(names, ", "), e.Owner)
 	if e.AreFields {
 		text += "; if you renamed it, keep the old name in a JSON tag instead, or its value is lost"

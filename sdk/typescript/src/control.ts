@@ -29,7 +29,7 @@ export class DeclinedError extends ControlError {
   /** `problem` continues the words "this worker", and must not quote a value. `unlisted` has the names that `owner` would have to list. */
   constructor(problem: string, unlisted: readonly string[] = [], owner = "this kind") {
     const list = JSON.stringify(unlisted.slice(0, maxAdvisedNames)).replaceAll('","', '", "');
-    const advice = unlisted.length > 0 ? `; if you removed it, add versioned: ${list} to the declaration of ${owner}` : "";
+    const advice = unlisted.length > 0 ? `; if you added it, deploy the new workers; if you removed it, add versioned: ${list} to the declaration of ${owner}` : "";
     super(`waits for newer code: this worker ${problem}${advice}`, { ending: Ending.SNOOZED, codes: [declinedCode] });
   }
 }

@@ -26,7 +26,7 @@ function read(schema: Schema<unknown> | undefined, value: unknown, known: string
 test("only a field that is unknown, unlisted and not blank is declined", () => {
   for (const object of [z.object, z.strictObject] as (typeof z.object)[]) {
     const schema = object({ items: z.array(object({ id: z.number() })) });
-    const message = /^waits for newer code: this worker does not know the field "items.cents" in the arguments; .* add versioned: \["items.cents"\]/;
+    const message = /^waits for newer code: this worker does not know the field "items.cents" in the arguments; if you added it, deploy .* add versioned: \["items.cents"\]/;
     assert.throws(() => read(schema, { items: [{ id: 1 }, claim] }), { message });
     assert.throws(() => read(schema, { items: [claim] }, ["cents"]), { message });
     assert.deepEqual(read(schema, { items: [claim], old: { a: 1 } }, ["items.cents", "old"]), { items: [{ id: 7 }] });
