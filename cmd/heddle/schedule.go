@@ -141,6 +141,7 @@ func (p *program) printSchedules(all []*heddlev1.ScheduleView, nextPageToken str
 		fires := s.GetWords()
 		if zone := s.GetSchedule().GetZone(); !sameClock(zone, p.now) {
 			fires += ", " + cmp.Or(zone, "UTC")
+			g.Columns[3].Title = "next (your time)" // no wider than a time
 		}
 		outcome := cmp.Or(shownOutcome(last), fateText(last))
 		if s.GetBlocked() != "" {

@@ -76,11 +76,11 @@ range has such an occurrence, unless you add --include-covered.`,
 		if err != nil {
 			return err
 		}
-		n := english.Number(res.Msg.GetTimes())
+		n := english.Count(res.Msg.GetTimes(), "past occurrence")
 		if dryRun || res.Msg.GetTimes() == 0 {
-			return p.printResult(res.Msg, name, "%s: %s past occurrences would start", name, n)
+			return p.printResult(res.Msg, name, "%s: %s would start", name, n)
 		}
-		if err := p.confirm(yes, "%sStart %s past occurrences of %s?", p.enginePrefix(), n, name); err != nil {
+		if err := p.confirm(yes, "%sStart %s of %s?", p.enginePrefix(), n, name); err != nil {
 			return err
 		}
 		req.DryRun = false
@@ -88,7 +88,7 @@ range has such an occurrence, unless you add --include-covered.`,
 		if err != nil {
 			return err
 		}
-		return p.printResult(res.Msg, name, "%s: %s past occurrences will start", name, english.Number(res.Msg.GetTimes()))
+		return p.printResult(res.Msg, name, "%s: %s will start", name, english.Count(res.Msg.GetTimes(), "past occurrence"))
 	})
 	cmd.Flags().SortFlags = false
 	cmd.Flags().StringVar(&from, "from", "", "backfill occurrences since this `time`, such as 2026-12-18, 14:00 or 3d")

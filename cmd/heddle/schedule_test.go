@@ -17,7 +17,7 @@ func TestSchedules(t *testing.T) {
 	engine := []string{"HEDDLE_ENGINE=" + newSchedules().start(t)}
 	for _, c := range []struct{ args, out, err string }{
 		{"schedule list", `
-NAME         OUTCOME  LAST              NEXT              FIRES
+NAME         OUTCOME  LAST              NEXT (YOUR TIME)  FIRES
 close-books  skipped  Fri 18 Dec 01:30  Mon 21 Dec 01:30  every weekday at 02:30, Europe/Berlin
 ping                                    Fri 18 Dec 12:05  every 5 minutes
 `, ""},
@@ -98,11 +98,11 @@ func TestListOnANarrowTerminal(t *testing.T) {
 	engine := []string{"HEDDLE_ENGINE=" + newSchedules().start(t)}
 	for width, want := range map[int]string{
 		60: `
-NAME         OUTCOME  LAST              NEXT
+NAME         OUTCOME  LAST              NEXT (YOUR TIME)
 close-books  skipped  Fri 18 Dec 01:30  Mon 21 Dec 01:30
 ping                                    Fri 18 Dec 12:05
 `, 80: `
-NAME         OUTCOME  LAST              NEXT              FIRES
+NAME         OUTCOME  LAST              NEXT (YOUR TIME)  FIRES
 close-books  skipped  Fri 18 Dec 01:30  Mon 21 Dec 01:30  every weekday at...
 ping                                    Fri 18 Dec 12:05  every 5 minutes
 `} {

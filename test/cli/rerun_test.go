@@ -290,7 +290,7 @@ func TestScheduledRunsAreRerunInTurn(t *testing.T) {
 	first := time.Now().UTC().Year() - 3
 	s.want(s.line("schedule set yearly --cron @yearly load"), exitDone)
 	for _, year := range []int{first + 1, first} { // so the earlier time has the younger run
-		s.want(s.line(fmt.Sprintf("schedule backfill yearly --from %d-12-01 --to %d-02-01 -y", year-1, year)), exitDone)
+		s.want(s.line(fmt.Sprintf("schedule backfill yearly --from %d-12-01 --to %d-02-01 -y", year-1, year)), exitDone, "1 past occurrence will start")
 		gate <- struct{}{}
 		await.Until(t, "the run has begun", func() bool { return len(gate) == 0 })
 	}
