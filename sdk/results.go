@@ -27,6 +27,9 @@ type Member[R any] struct {
 	Value R
 	// Error is the last error of a failed member, or the reason that its handler passed to [Skip]. If ResultsOf yields a
 	// successful member whose result could not be stored, Error explains why.
+	//
+	// A member that was skipped because of its dependencies has no Error, whether they failed or skipped themselves. To count
+	// the failures in a chain of jobs, read the results of every kind in it.
 	Error string
 
 	args  string      // see Kind.ArgsOf

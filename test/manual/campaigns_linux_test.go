@@ -94,6 +94,18 @@ func (s *guideShop) run(lines ...string) {
 	}
 }
 
+func (s *guideShop) output(line string) string {
+	s.t.Helper()
+	words := strings.Fields(line)
+	cmd := exec.CommandContext(s.t.Context(), s.programs[words[0]], words[1:]...)
+	cmd.Env = s.env
+	out, err := cmd.Output()
+	if err != nil {
+		s.t.Fatalf("%s: %v", line, err)
+	}
+	return string(out)
+}
+
 func (s *guideShop) terminate(worker *exec.Cmd) {
 	s.t.Helper()
 	if err := worker.Process.Signal(syscall.SIGTERM); err != nil {
@@ -142,10 +154,10 @@ func TestCampaignGuideHelpsOneCustomer(t *testing.T) {
 	rounds.Usual(t)
 	_, section, _ := strings.Cut(read(t, "campaigns.md"), "\n## Helping one customer")
 	commands := regexp.MustCompile("`(heddle [^`]+)` \\|").FindAllStringSubmatch(section, -1)
-	if len(commands) != 3 {
-		t.Fatalf("the table has %d commands, want those that resend, retry and give up", len(commands))
+	if len(commands) != 4 {
+		t.Fatalf("the table has %d commands, want those that resend, retry, trigger and skip", len(commands))
 	}
-	resend, retry, giveUp := commands[0][1], commands[1][1], commands[2][1]
+	resend, retry, trigger, skip := commands[0][1], commands[1][1], commands[2][1], commands[3][1]
 	const watch = "heddle watch spring/offers --timeout 2m"
 	inbox := mailtest.ServeInbox(t)
 	s := newGuideShop(t, inbox.Addr)
@@ -157,7 +169,12 @@ func TestCampaignGuideHelpsOneCustomer(t *testing.T) {
 	s.sql("UPDATE customers SET email = 'bob@example.org' WHERE id = 2")
 	s.run(retry, watch, resend, watch)
 	s.sql("UPDATE customers SET email = 'nobody@example.org' WHERE id = 2")
-	s.run(resend, watch, giveUp, watch)
+	s.run(resend, watch, skip, watch)
+	s.sql("UPDATE customers SET email = 'busy@example.org' WHERE id = 2")
+	s.run(resend)
+	await.Until(t, "the email is waiting to retry", func() bool { return s.output("heddle list kind:send --state retryable -q") != "" })
+	s.sql("UPDATE customers SET email = 'bob@example.org' WHERE id = 2")
+	s.run(trigger, watch)
 	s.terminate(worker)
 	if err := worker.Wait(); err != nil {
 		t.Error(err)
@@ -167,8 +184,8 @@ func TestCampaignGuideHelpsOneCustomer(t *testing.T) {
 	for _, raw := range inbox.Mails {
 		got[mailtest.Read(t, raw).Get("To")]++
 	}
-	if len(got) != 10 || len(inbox.Mails) != 11 || got["<bob@example.org>"] != 2 {
-		t.Errorf("the inbox has %v, want two offers for Bob and one for everybody else", got)
+	if len(got) != 10 || len(inbox.Mails) != 12 || got["<bob@example.org>"] != 3 {
+		t.Errorf("the inbox has %v, want three offers for Bob and one for everybody else", got)
 	}
 }
 

@@ -4,6 +4,8 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"testing"
 
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -31,6 +33,37 @@ func TestAFailedPageIsNotTolerated(t *testing.T) {
 	e.Drain()
 	if charges := sdktest.Calls(e, Charge); run.Outcome("") != heddle.Succeeded || len(charges) != 5 {
 		t.Errorf("after the retry: %v after the charges %v", run.Outcome(""), charges)
+	}
+}
+
+func TestAFailedStageShowsOnlyInItsOwnResults(t *testing.T) {
+	e := sdktest.New(t)
+	register(e)
+	Compute.Handle(e, func(_ context.Context, invoice Invoice) (int, error) {
+		if invoice.Customer == "ada" {
+			return 0, heddle.NoRetry(errors.New("no plan"))
+		}
+		return 500, nil
+	})
+	var got []string
+	Alert.Do(e, func(ctx context.Context, _ string) error {
+		for _, stage := range []heddle.Kind[Invoice, int]{Compute, Charge} {
+			for m, err := range stage.AllResults(ctx, "invoices") {
+				if err != nil {
+					return err
+				}
+				if m.Err() != nil {
+					got = append(got, fmt.Sprintf("%s %v %q", m.Path, m.Outcome, m.Error))
+				}
+			}
+		}
+		return nil
+	})
+	e.Submit(billing("january"))
+	e.Drain()
+	want := []string{`invoices/ada/compute failed "no plan"`, `invoices/ada/charge skipped ""`, `invoices/ken/charge skipped "card declined"`}
+	if !slices.Equal(got, want) {
+		t.Errorf("the results are %q, want %q", got, want)
 	}
 }
 
