@@ -78,4 +78,4 @@ tar -C data-dir -cf data-dir.tar .
 gzip -9n <data-dir.tar >recording/data-dir.tar.gz
 mkdir -p "$here/testdata/releases"
 mv recording "$target"
-echo "recorded $target; add $version to the list in releases_test.go"
+echo "recorded $target; add $version to the list in releases_test.go, and wait two minutes for its timers before you run the test"

@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -38,6 +39,7 @@ var releases = []release{
 	{"0.8.0", "655364e6"},
 	{"0.9.0", "5dd66961"},
 	{"0.10.0", "74783f2c"},
+	{"0.11.0", "ee41da7f"},
 }
 
 func TestDataOfEveryReleaseOpens(t *testing.T) {
@@ -75,7 +77,11 @@ func checkListOfReleases(t *testing.T) {
 		listed = append(listed, release.version)
 	}
 	checkSameLines(t, "the recordings in "+releasesDir+", compared with the list of releases", recorded, listed)
-	if !slices.ContainsFunc(releases, func(r release) bool { return r.commit == harness.LastRelease }) {
+	// A release is tagged after its recording, so the two commits can differ.
+	row := regexp.MustCompile(`(?m)^\| \[?([\d.]+).*\| ` + harness.LastRelease + ` \|`).FindSubmatch(readFile(t, harness.Path("CHANGELOG.md")))
+	if row == nil {
+		t.Errorf("the table of releases in CHANGELOG.md lacks the last release, %s; add it", harness.LastRelease)
+	} else if !slices.Contains(listed, string(row[1])) {
 		t.Errorf("the last release is not in the list; run \"test/cluster/upgrade/record.sh %s\", and add it", harness.LastRelease)
 	}
 }
