@@ -3,7 +3,6 @@ package main
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -45,6 +44,8 @@ type leftOutResult struct {
 	Problems []string `json:"problems"`
 	// OtherRuns are the ids of open runs that were not named, and may still mail the people.
 	OtherRuns []string `json:"otherRuns,omitempty"`
+	// FinishedRuns are the ids of campaigns without unsent emails, whose later rows exclude the people.
+	FinishedRuns []string `json:"finishedRuns,omitempty"`
 }
 
 // leftOutRun is what the command has done in one run.
@@ -111,6 +112,14 @@ func (l *leaveOutCall) execute(ctx context.Context, e *dial.Engine, args []strin
 	if err := l.confirmEntries(ctx, targets, idle); err != nil {
 		return err
 	}
+	if len(idle) > 0 {
+		// The keys come first, so a row that is added meanwhile is caught by them or by the second search.
+		l.leaveOutOfAddedRows(ctx, idle)
+		targets, err = l.findRuns(ctx, id)
+		if err != nil {
+			return err
+		}
+	}
 	for _, target := range targets {
 		err := l.leaveOutOf(ctx, target)
 		if l.all && connect.CodeOf(err) == connect.CodeNotFound { // It was deleted meanwhile.
@@ -120,9 +129,6 @@ func (l *leaveOutCall) execute(ctx context.Context, e *dial.Engine, args []strin
 			l.say("some recipients are not excluded yet; it is safe to repeat the command")
 			return err
 		}
-	}
-	if err := l.leaveOutOfAddedRows(ctx, idle); err != nil {
-		return err
 	}
 	if !l.all {
 		if err := l.warnOfOtherRuns(ctx, targets); err != nil {
@@ -193,37 +199,50 @@ func (l *leaveOutCall) findRuns(ctx context.Context, id string) ([]node, error) 
 	return l.runsWithMails(ctx, unsentStates, math.MaxInt, l.mayConcernPeople)
 }
 
-// findIdleCampaigns returns, with --all, the other runs to which --add-rows can give more rows. It maps their IDs to their names.
-func (l *leaveOutCall) findIdleCampaigns(ctx context.Context, targets []node) (map[string]string, error) {
+// findIdleCampaigns returns, with --all, the other runs to which --add-rows can give more emails.
+func (l *leaveOutCall) findIdleCampaigns(ctx context.Context, targets []node) (idle []*report.Run, err error) {
 	if !l.all {
 		return nil, nil
 	}
-	idle := map[string]string{}
+	seen := map[string]bool{}
+	for _, target := range targets {
+		seen[target.workflow] = true
+	}
 	templates := &heddlev1.JobFilter{Kind: new(builtin.RecordKind), Name: new(builtin.TemplateName)}
-	err := l.eachJobOf(ctx, l.e, templates, "campaigns", func(job *heddlev1.Job) error {
-		if job.GetWorkflowUnique() != "" && !series.IsKey(job.GetWorkflowUnique()) {
-			idle[job.GetWorkflowId()] = job.GetWorkflow()
+	err = l.eachJobOf(ctx, l.e, templates, "campaigns", func(job *heddlev1.Job) error {
+		id, key := job.GetWorkflowId(), job.GetWorkflowUnique()
+		if seen[id] || key == "" || series.IsKey(key) {
+			return nil
+		}
+		seen[id] = true
+		run, err := l.loadRun(ctx, l.e, id)
+		if err != nil {
+			l.noteUnprotected(id, err)
+		} else if slices.ContainsFunc(run.Lists, func(list *report.List) bool { return list.List.Kind == "smtp" }) {
+			idle = append(idle, run)
 		}
 		return nil
 	})
-	for _, target := range targets {
-		delete(idle, target.workflow)
-	}
 	return idle, err
 }
 
-// leaveOutOfAddedRows excludes the people from the rows that some runs get later. It does not read the runs.
-func (l *leaveOutCall) leaveOutOfAddedRows(ctx context.Context, runs map[string]string) error {
-	if l.dryRun {
-		return nil
-	}
-	for id := range runs {
-		err := l.openRun(ctx, l.e, id).ExcludeFromLaterRows(ctx, l.people, "", l.note)
-		if err != nil && connect.CodeOf(err) != connect.CodeNotFound { // Retention may have removed it meanwhile.
-			return fmt.Errorf("the unsent emails are stopped, but --add-rows could still add these recipients to %s: %w", l.shortID(id), err)
+// leaveOutOfAddedRows excludes the people from the rows that some runs get later. It does not search the runs.
+func (l *leaveOutCall) leaveOutOfAddedRows(ctx context.Context, runs []*report.Run) {
+	for _, run := range runs {
+		if !l.dryRun {
+			if err := run.ExcludeFromLaterRows(ctx, l.people, "", l.note); err != nil {
+				l.noteUnprotected(run.ID, err)
+				continue
+			}
 		}
+		l.result.FinishedRuns = append(l.result.FinishedRuns, run.ID)
 	}
-	return nil
+}
+
+func (l *leaveOutCall) noteUnprotected(run string, err error) {
+	if connect.CodeOf(err) != connect.CodeNotFound { // Retention may have removed it meanwhile.
+		l.addProblem("--add-rows could still add these recipients to %s: %v", l.shortID(run), l.engine.Explain(err))
+	}
 }
 
 var unsentStates = slices.Concat(openStates, failedOrCancelled, []heddlev1.State{heddlev1.State_STATE_SKIPPED})

@@ -86,6 +86,9 @@ func (l *leaveOutCall) printLines(runsSearched int) error {
 		}
 		lines = append(lines, fmt.Sprintf("matched nobody%s: %s", yet, named))
 	}
+	if n := len(l.result.FinishedRuns); n > 0 {
+		lines = append(lines, fmt.Sprintf("%s without unsent emails %s exclude these recipients from rows that are added later", english.Count(n, "campaign"), will))
+	}
 	if l.all {
 		lines = append(lines, fmt.Sprintf("searched %s with unsent emails; to keep later runs from emailing these addresses, "+
 			"also add them to the suppression list (`except`)", english.Count(runsSearched, "run")))

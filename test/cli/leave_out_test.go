@@ -237,10 +237,12 @@ func TestLeaveOutOfAFinishedCampaignAppliesToAddedRows(t *testing.T) {
 	file := o.write("news.yaml", campaign("finished", ""))
 	o.want(o.heddle("", "run", file), exitDone)
 	o.wantMails("ann")
+	// An unsubscribe must not reach a list that sends no email.
+	o.id(o.write("refunds.yaml", "name: refunds\nonce: refunds\njobs:\n  refund: {each: {file: people.csv, id: email}, kind: refund, args: {to: '${row.email}'}}\n"))
 
 	o.want(o.heddle("", "leave-out", "finished", "bob@example.com"), exitDone)
-	o.want(o.heddle("", "leave-out", "--all", "cy@example.com"), exitDone)
-	o.want(o.heddle("", "leave-out", "--all", "dee@example.com", "--dry-run"), exitDone)
+	o.want(o.heddle("", "leave-out", "--all", "cy@example.com"), exitDone, "1 campaign without unsent emails will exclude")
+	o.want(o.heddle("", "leave-out", "--all", "dee@example.com", "--dry-run"), exitDone, "1 campaign without unsent emails would exclude")
 	o.write("people.csv", people("ann", "bob", "cy", "dee"))
 	o.want(o.heddle("yes\n", "run", file, "--add-rows"), exitDone)
 	o.wantMails("dee")

@@ -67,14 +67,15 @@ func IsAddress(text string) bool {
 	return local != "" && domain != "" && !strings.ContainsAny(local, " \t\n<>,;:") && !strings.ContainsAny(domain, " \t\n<>,;:@/")
 }
 
-// bareSpelling matches an address that has no brackets or quotes, and no punctuation in its domain but dots and hyphens.
-var bareSpelling = regexp.MustCompile(`^[^()\[\]"]+@([\pL\pM\pN\p{So}_-]+(\.[\pL\pM\pN\p{So}_-]+)*|\[[^\]]+\])$`)
+// strayPunctuation matches what a sentence leaves around an address, and an empty part of a domain. It does not match
+// all invalid addresses, because a row's ID can have the form ann@example.com#42.
+var strayPunctuation = regexp.MustCompile(`^[(\[\p{Pi}\p{Cf}•]|[^\pL\pM\pN\p{So}\]]$|@.*\.\.`)
 
 // IsMalformedAddress reports whether a text has an @ but is not exactly one address, as if it was copied together with
 // the period that ends a sentence. Excluding such a text would protect nobody.
 func IsMalformedAddress(text string) bool {
 	address := Identity(text)
-	return strings.Contains(text, "@") && (!IsAddress(address) || !bareSpelling.MatchString(address))
+	return strings.Contains(text, "@") && (!IsAddress(address) || strayPunctuation.MatchString(address))
 }
 
 var (
