@@ -31,7 +31,6 @@ func (k *storedKinds) remove(kind string) *heddlev1.KindDefaults {
 
 // applyTo gives a submission the stored defaults, its tenant and its unique key. highest is as in kinds.ApplyUniqueUpTo.
 func (k *storedKinds) applyTo(s *heddlev1.Submission, highest heddlev1.OnConflict) error {
-	// The key comes first, as in the engine, so a stored tenant is not part of it.
 	if err := kinds.ApplyUniqueUpTo(k.Of(s), s, highest); err != nil {
 		return fmt.Errorf("%w: unique_by_args: %w", heddle.ErrInvalid, err)
 	}

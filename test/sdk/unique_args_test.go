@@ -96,3 +96,11 @@ func TestTenantsDoNotShareAKeyFromArguments(t *testing.T) {
 		p.wantSubmitAnswer(`{"uniqueByArgs": true, "tenant": "`+tenant+`", "job": {`+spec+`}}`, id)
 	}
 }
+
+func TestAStoredTenantIsPartOfAKeyFromArguments(t *testing.T) {
+	p := open(t)
+	options := heddle.JobOptions{UniqueByValues: true, Tenant: "acme"}
+	p.putDebitAndRental(options)
+	id := p.submit(bareDebit.Job("x", options)).ID()
+	p.wantSubmitAnswer(`{"job": {"kind": "debit", "argsJson": "\"x\""}}`, id)
+}

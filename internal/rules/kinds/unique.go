@@ -30,7 +30,7 @@ func ApplyUniqueUpTo(defaults *heddlev1.KindDefaults, s *heddlev1.Submission, hi
 	case s.GetUniqueByArgs() && s.GetUnique() != "":
 		return errors.New("is set, but so is unique; set only one of them")
 	case s.GetUnique() == "":
-		key, err := keyFromArgs(s)
+		key, err := keyFromArgs(defaults, s)
 		if err != nil {
 			return err
 		}
@@ -47,7 +47,7 @@ func ApplyUniqueUpTo(defaults *heddlev1.KindDefaults, s *heddlev1.Submission, hi
 	return nil
 }
 
-func keyFromArgs(s *heddlev1.Submission) (string, error) {
+func keyFromArgs(defaults *heddlev1.KindDefaults, s *heddlev1.Submission) (string, error) {
 	spec := flow.Spec(s)
 	kind := spec.GetKind()
 	if s.GetFlow() != nil {
@@ -67,5 +67,5 @@ func keyFromArgs(s *heddlev1.Submission) (string, error) {
 	case len(args) > 0 && (!json.Valid(args) || !utf8.Valid(args)):
 		return "", fmt.Errorf("%s, but the arguments are not JSON; correct them, or set an explicit key in the \"unique\" field", reason)
 	}
-	return argskey.OfValues(kind, cmp.Or(spec.GetTenant(), s.GetTenant()), args), nil
+	return argskey.OfValues(kind, cmp.Or(spec.GetTenant(), s.GetTenant(), defaults.GetTenant()), args), nil
 }
