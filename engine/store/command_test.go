@@ -171,7 +171,7 @@ func TestCommandsOnLoneJobs(t *testing.T) {
 		t.Fatalf("retry: %+v, %+v, %v", n, eff, err)
 	}
 	_, _, err = s.Retry(ctx, reign, sub.ID, model.Retry{Nodes: []dag.ID{1}}, nil)
-	if want := "retry node " + sub.ID.String() + `/1: refused: job 1 has not finished, and is waiting for its next attempt; to run it now, use "heddle trigger"`; !errors.Is(err, model.ErrRefused) || err.Error() != want {
+	if want := "retry node " + sub.ID.String() + `/1: refused: job 1 has not finished; if it is waiting to retry, "heddle trigger" runs it now`; !errors.Is(err, model.ErrRefused) || err.Error() != want {
 		t.Errorf("retry of an open job: %v, want %s", err, want)
 	}
 	mustFlush(t, s, reign, finish(eff.Ready[0], model.EndFailed))

@@ -31,7 +31,7 @@ func (s *Store) Cancelling(ctx context.Context) ([]uid.Workflow, error) {
 // cascades of the same workflow that come next. more is true if there was a cascade, so the caller should call again.
 //
 // leasesOf returns the leases of a workflow: a job that has one is asked to cancel, and not ended at once. If leasesOf
-// fails, nothing changes. It is not called for a chunk that only starts blocked jobs.
+// fails, nothing changes. It is not called for a chunk that only starts blocked jobs, and needs no further rows.
 func (s *Store) AdvanceCascades(ctx context.Context, reign model.Reign, leasesOf func(uid.Workflow) (Leases, error)) (effects model.Effects, more bool, err error) {
 	oldest, err := s.urgentQueries.OldestCascades(ctx, maxCascadesPerTx)
 	if err != nil {

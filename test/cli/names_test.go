@@ -126,7 +126,7 @@ func TestARefusalNamesNodesByTheirPaths(t *testing.T) {
 	t.Parallel()
 	at, c := startEngine(t, func(*engine.Config) {})
 	id := c.Put(Graph(Batch("users"), in("users", Job("ann", "idle")), in("users", Job("bob", "idle")), Job("report", "idle")))[0]
-	wantSaid(t, at, "retry "+id+"/report", exitRefused, `job "report" has not finished`, `to run it now, use "heddle trigger"`)
+	wantSaid(t, at, "retry "+id+"/report", exitRefused, `job "report" has not finished`, `"heddle trigger" runs it now`)
 	wantSaid(t, at, "rerun "+id+"/report --dry-run", exitDone, `job "report" has not`)
 	wantSaid(t, at, "cancel "+id+"/users", exitDone)
 	const reason = `is in batch "users", which was cancelled`

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/heddle-io/heddle/internal/campaign/placeholder"
@@ -78,10 +80,10 @@ func (l Line) eachCellIn(job *heddlev1.Job, do func(ref *placeholder.Ref, cell s
 	if l.List == nil || json.Unmarshal(l.List.Args, &templates) != nil || json.Unmarshal(job.GetArgs(), &fields) != nil {
 		return
 	}
-	for name, field := range fields {
+	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		template, _ := templates[name].(string)
 		text, _ := placeholder.Parse(template)
-		cell, isText := field.(string)
+		cell, isText := fields[name].(string)
 		if !isText || len(text) != 1 {
 			continue
 		}
