@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -112,14 +113,21 @@ func (l *leaveOutCall) execute(ctx context.Context, e *dial.Engine, args []strin
 	if err := l.confirmEntries(ctx, targets, idle); err != nil {
 		return err
 	}
-	if len(idle) > 0 {
-		// The keys come first, so a row that is added meanwhile is caught by them or by the second search.
-		l.leaveOutOfAddedRows(ctx, idle)
-		targets, err = l.findRuns(ctx, id)
-		if err != nil {
-			return err
+	if err := l.leaveOutOfAll(ctx, targets); err != nil {
+		return err
+	}
+	if err := l.leaveOutOfAddedRows(ctx, idle); err != nil {
+		return err
+	}
+	if !l.all {
+		if err := l.warnOfOtherRuns(ctx, targets); err != nil {
+			l.say("warning: cannot tell whether other runs will email these recipients: " + l.engine.Explain(err).Error())
 		}
 	}
+	return l.report(len(targets))
+}
+
+func (l *leaveOutCall) leaveOutOfAll(ctx context.Context, targets []node) error {
 	for _, target := range targets {
 		err := l.leaveOutOf(ctx, target)
 		if l.all && connect.CodeOf(err) == connect.CodeNotFound { // It was deleted meanwhile.
@@ -130,12 +138,7 @@ func (l *leaveOutCall) execute(ctx context.Context, e *dial.Engine, args []strin
 			return err
 		}
 	}
-	if !l.all {
-		if err := l.warnOfOtherRuns(ctx, targets); err != nil {
-			l.say("warning: cannot tell whether other runs will email these recipients: " + l.engine.Explain(err).Error())
-		}
-	}
-	return l.report(len(targets))
+	return nil
 }
 
 // readPeople takes the addresses and ids from the arguments and from the file.
@@ -199,44 +202,65 @@ func (l *leaveOutCall) findRuns(ctx context.Context, id string) ([]node, error) 
 	return l.runsWithMails(ctx, unsentStates, math.MaxInt, l.mayConcernPeople)
 }
 
-// findIdleCampaigns returns, with --all, the other runs to which --add-rows can give more emails.
-func (l *leaveOutCall) findIdleCampaigns(ctx context.Context, targets []node) (idle []*report.Run, err error) {
+// findIdleCampaigns returns, with --all, the other runs to which --add-rows can give more emails. It maps their IDs to their names.
+func (l *leaveOutCall) findIdleCampaigns(ctx context.Context, targets []node) (map[string]string, error) {
 	if !l.all {
 		return nil, nil
 	}
-	seen := map[string]bool{}
+	idle, seen := map[string]string{}, map[string]bool{}
 	for _, target := range targets {
 		seen[target.workflow] = true
 	}
 	templates := &heddlev1.JobFilter{Kind: new(builtin.RecordKind), Name: new(builtin.TemplateName)}
-	err = l.eachJobOf(ctx, l.e, templates, "campaigns", func(job *heddlev1.Job) error {
+	err := l.eachJobOf(ctx, l.e, templates, "campaigns", func(job *heddlev1.Job) error {
 		id, key := job.GetWorkflowId(), job.GetWorkflowUnique()
 		if seen[id] || key == "" || series.IsKey(key) {
 			return nil
 		}
 		seen[id] = true
-		run, err := l.loadRun(ctx, l.e, id)
+		isCampaign, err := l.emailsItsRows(ctx, id)
 		if err != nil {
 			l.noteUnprotected(id, err)
-		} else if slices.ContainsFunc(run.Lists, func(list *report.List) bool { return list.List.Kind == "smtp" }) {
-			idle = append(idle, run)
+		} else if isCampaign {
+			idle[id] = job.GetWorkflow()
 		}
 		return nil
 	})
 	return idle, err
 }
 
-// leaveOutOfAddedRows excludes the people from the rows that some runs get later. It does not search the runs.
-func (l *leaveOutCall) leaveOutOfAddedRows(ctx context.Context, runs []*report.Run) {
-	for _, run := range runs {
+// emailsItsRows reports whether a run has a list of emails. If its lists are encrypted or hidden, any email counts.
+func (l *leaveOutCall) emailsItsRows(ctx context.Context, id string) (bool, error) {
+	if run, err := l.loadRun(ctx, l.e, id); err == nil {
+		return slices.ContainsFunc(run.Lists, func(list *report.List) bool { return list.List.Kind == "smtp" }), nil
+	}
+	emails, err := firstJobs(ctx, l.e, &heddlev1.JobFilter{WorkflowId: &id, Kind: new("smtp")}, 1)
+	return len(emails) > 0, err
+}
+
+// leaveOutOfAddedRows excludes the people from the rows that idle campaigns get later. It searches only those that have got rows meanwhile.
+func (l *leaveOutCall) leaveOutOfAddedRows(ctx context.Context, idle map[string]string) error {
+	if len(idle) == 0 {
+		return nil
+	}
+	for _, id := range slices.Sorted(maps.Keys(idle)) {
 		if !l.dryRun {
-			if err := run.ExcludeFromLaterRows(ctx, l.people, "", l.note); err != nil {
-				l.noteUnprotected(run.ID, err)
+			if err := l.openRun(ctx, l.e, id).ExcludeFromLaterRows(ctx, l.people, "", l.note); err != nil {
+				l.noteUnprotected(id, err)
 				continue
 			}
 		}
-		l.result.FinishedRuns = append(l.result.FinishedRuns, run.ID)
+		l.result.FinishedRuns = append(l.result.FinishedRuns, id)
 	}
+	active, err := l.findRuns(ctx, "")
+	if err != nil {
+		l.addProblem("cannot tell whether rows were added meanwhile; repeat the command: %v", l.engine.Explain(err))
+	}
+	isOther := func(run node) bool {
+		_, wasIdle := idle[run.workflow]
+		return !wasIdle
+	}
+	return l.leaveOutOfAll(ctx, slices.DeleteFunc(active, isOther))
 }
 
 func (l *leaveOutCall) noteUnprotected(run string, err error) {

@@ -79,13 +79,13 @@ func (l *leaveOutCall) commandForAll(addresses []string) string {
 
 // confirmEntries lists the entries that may lose an email, and asks at a terminal. An unsubscribe does not mean an invoice, but only
 // the user can tell which entry sends one. It reads no rows, since emails go out meanwhile.
-func (l *leaveOutCall) confirmEntries(ctx context.Context, targets []node, idle []*report.Run) error {
+func (l *leaveOutCall) confirmEntries(ctx context.Context, targets []node, idle map[string]string) error {
 	if l.dryRun || l.yes || !l.canAsk {
 		return nil
 	}
 	var entries []string
-	for _, run := range idle {
-		entries = append(entries, "  "+run.Workflow.GetName()+" (rows that are added later)")
+	for _, name := range idle {
+		entries = append(entries, "  "+name+" (rows that are added later)")
 	}
 	for _, target := range targets {
 		if target.number > 0 { // Whoever names an entry means that one.

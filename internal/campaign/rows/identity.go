@@ -69,7 +69,7 @@ func IsAddress(text string) bool {
 
 // strayPunctuation matches what a sentence leaves around an address, and an empty part of a domain. It does not match
 // all invalid addresses, because a row's ID can have the form ann@example.com#42.
-var strayPunctuation = regexp.MustCompile(`^[(\[\p{Pi}\p{Cf}•]|[^\pL\pM\pN\p{So}\]]$|@.*\.\.`)
+var strayPunctuation = regexp.MustCompile(`^["\p{Ps}\p{Pi}\p{Pf}\p{Cf}•]|[^\pL\pM\pN\p{So}\]]$|@[^\[].*\]$|@\.|@.*(\.\.|['’?])`)
 
 // IsMalformedAddress reports whether a text has an @ but is not exactly one address, as if it was copied together with
 // the period that ends a sentence. Excluding such a text would protect nobody.

@@ -27,7 +27,7 @@ func TestIdentity(t *testing.T) {
 func TestIsMalformedAddress(t *testing.T) {
 	for want, texts := range map[bool][]string{
 		true: {"a@x.de.", "a@x.de,", "a@x.de!", "a@x..de", "(a@x.de)", "(a@x.de", "'a@x.de'", "“a@x.de”", "a@", "a@x.de b@x.de",
-			"“a@x.de", "•a@x.de", "_a@x.de_", "a@x.de-", "[a@x.de]"},
+			"“a@x.de", "•a@x.de", "_a@x.de_", "a@x.de-", "[a@x.de]", `"a@x.de`, "a@x.de]", "a@.x.de", "a@x.de's", "a@x.de?subject=Hi"},
 		false: {"1003", "order 7.", "a@localhost", "o'neil+shop@x-y.de", "Ann <ann@x.de>", "mailto:a@x.de", "zoë@xn--mller-kva.example", "a@[127.0.0.1]",
 			"a@x.de#42", "a@x.de|2027", "a@col·legi.cat"},
 	} {
