@@ -162,18 +162,18 @@ func TestCampaignGuideHelpsOneCustomer(t *testing.T) {
 	inbox := mailtest.ServeInbox(t)
 	s := newGuideShop(t, inbox.Addr)
 	s.sql(`INSERT INTO customers SELECT i, i || '@example.org', 'Kim' FROM generate_series(1, 10) i;
-		UPDATE customers SET email = 'nobody@example.org' WHERE id = 2`)
+		UPDATE customers SET email = 'nobody@example.org' WHERE id = 3`)
 	worker := s.start("shop work")
 	s.run("shop start spring", watch)
 
-	s.sql("UPDATE customers SET email = 'bob@example.org' WHERE id = 2")
+	s.sql("UPDATE customers SET email = 'bob@example.org' WHERE id = 3")
 	s.run(retry, watch, resend, watch)
-	s.sql("UPDATE customers SET email = 'nobody@example.org' WHERE id = 2")
+	s.sql("UPDATE customers SET email = 'nobody@example.org' WHERE id = 3")
 	s.run(resend, watch, skip, watch)
-	s.sql("UPDATE customers SET email = 'busy@example.org' WHERE id = 2")
+	s.sql("UPDATE customers SET email = 'busy@example.org' WHERE id = 3")
 	s.run(resend)
 	await.Until(t, "the email is waiting to retry", func() bool { return s.output("heddle list kind:send --state retryable -q") != "" })
-	s.sql("UPDATE customers SET email = 'bob@example.org' WHERE id = 2")
+	s.sql("UPDATE customers SET email = 'bob@example.org' WHERE id = 3")
 	s.run(trigger, watch)
 	s.terminate(worker)
 	if err := worker.Wait(); err != nil {
