@@ -23,8 +23,10 @@ UPDATE schedules s SET gaps = ARRAY['-infinity', CASE WHEN s.decided_to = s.chan
 UPDATE removed_schedules SET gaps = ARRAY['-infinity', decided_to];
 
 -- Whether a run has a job that is ready, running or in backoff. A run that only sleeps or waits has none.
+-- The caller may have waited for a lock, so the job can be newer than now(). The extra second allows for an engine's estimate of the time.
 CREATE FUNCTION heddle_is_busy(run uuid) RETURNS bool LANGUAGE sql STABLE AS $$
-    SELECT EXISTS (SELECT FROM jobs j WHERE j.workflow_id = run AND j.state + 0 = 1 AND j.route > 0 AND (j.run_at <= now() OR j.attempt > 0))
+    SELECT EXISTS (SELECT FROM jobs j WHERE j.workflow_id = run AND j.state + 0 = 1 AND j.route > 0
+                      AND (j.run_at <= statement_timestamp() + interval '1 second' OR j.attempt > 0))
 $$;
 
 -- For each operation and schedule, the earliest run that waits for its turn, if no other run of that schedule is busy or being repaired.
