@@ -39,7 +39,7 @@ var releases = []release{
 	{"0.8.0", "655364e6"},
 	{"0.9.0", "5dd66961"},
 	{"0.10.0", "74783f2c"},
-	{"0.11.0", "ee41da7f"},
+	{"0.11.0", "de292f66"},
 }
 
 func TestDataOfEveryReleaseOpens(t *testing.T) {
