@@ -161,7 +161,10 @@ func (c *Case) checkSagas(flows map[string]Flow) {
 	}
 }
 
-var missedCallInError = regexp.MustCompile(`^the flow has stored the call "([^"#]*)#?(\d*)"`)
+var (
+	missedCallInError  = regexp.MustCompile(`^the flow has stored the call "([^"#]*)#?(\d*)"`)
+	unknownStoredField = regexp.MustCompile(`does not know the field "\w+" in the (result of|arguments)`)
+)
 
 // needsOtherCode reports whether a flow that is stuck with this error is right to keep its undo functions from running.
 func (c *Case) needsOtherCode(path string, f Flow) bool {
@@ -173,6 +176,8 @@ func (c *Case) needsOtherCode(path string, f Flow) bool {
 	hasMissedCall := strings.Contains(f.Stuck, errtext.UndoAnyway)
 	switch {
 	case strings.Contains(f.Stuck, "does not know the change"):
+		return len(c.releases) > 1
+	case unknownStoredField.MatchString(f.Stuck): // unlike a new message, such a value may be what an undo function needs
 		return len(c.releases) > 1
 	case !hasMissedCall && slices.Contains(f.Calls, "undo"):
 		return true

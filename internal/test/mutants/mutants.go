@@ -10,7 +10,7 @@
 //	+ return failures >= t.Count
 //
 // The line "test:" has a package, the full name of a test or subtest, and any flags for that test. Instead of the package,
-// it can name a test file that needs no other test file, which saves compiling the others.
+// it can name a test file that needs no other test file except export_test.go, which saves compiling the others.
 //
 // The lines with "-" must match the file exactly once, apart from their indentation, and may begin or end in the middle of a line.
 // The lines with "+" replace them. Each further replacement begins with another line "file:". Paths start at the root of the module.
@@ -35,7 +35,7 @@ import (
 
 var compile = flag.Bool("mutants.compile", false, "compile each mutant, and check that its test fails")
 
-// Check checks that each mutant in the file testdata/mutants.txt still matches the code. With the flag -mutants.compile, it
+// Check checks that each mutant in the file testdata/mutants.txt still matches the code, and names a test. With the flag -mutants.compile, it
 // also checks that the mutant compiles, and that its test fails with it and passes without it. root is the path to the root of the module.
 func Check(t *testing.T, root string) {
 	list, err := os.ReadFile("testdata/mutants.txt")
@@ -50,6 +50,9 @@ func Check(t *testing.T, root string) {
 	for _, m := range mutants {
 		t.Run(m.name, func(t *testing.T) {
 			files, err := m.apply(os.DirFS(root))
+			if err == nil {
+				err = checkTestExists(os.DirFS(root), m)
+			}
 			if err == nil && *compile {
 				err = r.checkCaught(t, m, files)
 			}
@@ -58,6 +61,22 @@ func Check(t *testing.T, root string) {
 			}
 		})
 	}
+}
+
+// checkTestExists returns an error if the mutant's test was renamed or deleted. It does not check the name of a subtest.
+func checkTestExists(root fs.FS, m mutant) error {
+	function, _, _ := strings.Cut(m.test, "/")
+	files, err := fs.Glob(root, packageOf(m.target)+"/*_test.go")
+	if err != nil {
+		return err
+	}
+	for _, file := range files {
+		text, err := fs.ReadFile(root, file)
+		if err != nil || strings.Contains(string(text), "\nfunc "+function+"(") {
+			return err
+		}
+	}
+	return fmt.Errorf("%s has no test %s; name the test that catches the mutant", m.target, function)
 }
 
 // runner builds and runs test programs. It is not safe for concurrent use.
@@ -112,7 +131,9 @@ func (r *runner) build(ctx context.Context, target string, files map[string]stri
 	if err != nil {
 		return "", err
 	}
-	omitted := slices.DeleteFunc(tests, func(file string) bool { return target == pkg || target == file })
+	omitted := slices.DeleteFunc(tests, func(file string) bool {
+		return target == pkg || target == file || path.Base(file) == "export_test.go"
+	})
 	overlay, err := writeOverlay(files, omitted, dir)
 	if err != nil {
 		return "", err

@@ -207,7 +207,11 @@ func submitAndFinish(t *testing.T, s *shop, db *sql.DB, inTx transact) {
 		if outcome, err := run.Wait(ctx); outcome != heddle.Succeeded || err != nil {
 			t.Fatalf("order %d: %v, %v", i, outcome, err)
 		}
-		if got, err := ship.ResultOf(ctx, run, ""); got != orders[i%3] || err != nil {
+		var wantErr error
+		if orders[i] == "" { // its handler has passed nil to Done
+			wantErr = heddle.ErrNoResult
+		}
+		if got, err := ship.ResultOf(ctx, run, ""); got != orders[i%3] || !errors.Is(err, wantErr) {
 			t.Errorf("order %d: %.50q, %v", i, got, err)
 		}
 		if _, err := undone[i].Get(ctx); !errors.Is(err, heddle.ErrNotFound) {
