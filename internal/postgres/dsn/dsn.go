@@ -13,6 +13,7 @@ import (
 	"maps"
 	"net"
 	"strings"
+	"sync/atomic"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -92,14 +93,15 @@ func (s *Source) Require(config *pgx.ConnConfig, schema string, special map[stri
 
 	plain := config.Config.Copy()
 	noteGood := s.watchLookups(&config.Config)
-	var at endpoint
+	var dialed atomic.Pointer[endpoint] // the driver also dials from another goroutine, to cancel a query
 	config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
-		at = endpoint{network, address}
+		dialed.Store(&endpoint{network, address})
 		return plain.DialFunc(ctx, network, address)
 	}
 	// Instead of target_session_attrs: only one server will do. If a connection does not
 	// pass, the driver tries the next host of the address.
 	config.ValidateConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
+		at := *dialed.Load()
 		met, err := sessionOf(ctx, conn)
 		if err != nil {
 			return err
