@@ -13,7 +13,7 @@ import (
 	"maps"
 	"net"
 	"strings"
-	"sync/atomic"
+	"sync"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -93,15 +93,17 @@ func (s *Source) Require(config *pgx.ConnConfig, schema string, special map[stri
 
 	plain := config.Config.Copy()
 	noteGood := s.watchLookups(&config.Config)
-	var dialed atomic.Pointer[endpoint] // the driver also dials from another goroutine, to cancel a query
+	// The driver dials and validates a connection with one context. It may meanwhile dial another host, with another context, to cancel a query.
+	var dialed sync.Map // from the context to its last endpoint
 	config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
-		dialed.Store(&endpoint{network, address})
+		dialed.Store(ctx, endpoint{network, address})
 		return plain.DialFunc(ctx, network, address)
 	}
 	// Instead of target_session_attrs: only one server will do. If a connection does not
 	// pass, the driver tries the next host of the address.
 	config.ValidateConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
-		at := *dialed.Load()
+		last, _ := dialed.LoadAndDelete(ctx)
+		at, _ := last.(endpoint)
 		met, err := sessionOf(ctx, conn)
 		if err != nil {
 			return err

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
 	"github.com/heddle-io/heddle/internal/postgres/sqlstate"
@@ -97,5 +98,43 @@ func TestARefusedLoginIsTemporaryUnlessCredentialsOrSettingsAreWrong(t *testing.
 		if refusal := sqlstate.Find(err); refusal == nil || sqlstate.Of(refusal.SQLState()).Passes() != c.isTemporary {
 			t.Errorf("%s %s: %v; temporary should be %t", c.code, c.message, err, c.isTemporary)
 		}
+	}
+}
+
+// The driver cancels the failed check of one host from another goroutine, while it connects to the next host.
+func TestACancelRequestDoesNotChangeWhichHostIsChecked(t *testing.T) {
+	address, err := url.Parse(pgtest.DSN(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := address.Host
+	address.Host, address.RawQuery = "10.0.0.1:5432,10.0.0.2:5432", "sslmode=disable"
+	source, err := NewSource(address.String(), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	config, err := source.Next(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	config.DialFunc = func(ctx context.Context, network, address string) (net.Conn, error) {
+		if address != "10.0.0.2:5432" {
+			return nil, errors.New("no answer")
+		}
+		return new(net.Dialer).DialContext(ctx, network, server)
+	}
+	source.Require(config, "heddle", nil)
+	check := config.ValidateConnect
+	config.ValidateConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
+		_, _ = config.DialFunc(context.WithoutCancel(ctx), "tcp", "10.0.0.1:5432")
+		return check(ctx, conn)
+	}
+	conn, err := pgx.ConnectConfig(t.Context(), config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close(t.Context())
+	if got, want := source.lastHost.Load(), (hostPort{"10.0.0.2", 5432}); got == nil || *got != want {
+		t.Errorf("the last good host is %v, want %v", got, want)
 	}
 }
