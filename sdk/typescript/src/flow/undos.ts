@@ -58,22 +58,37 @@ export class Undos {
   takeChange(): OwedUndos | undefined {
     if (this.count === this.#countAtLastWrite) return undefined;
     this.#countAtLastWrite = this.count;
-    const count = Math.max(this.#owed.count, this.count);
-    const positions = [...this.#owed.positions, ...this.#newPositions()].sort((a, b) => a - b).slice(0, 2 * maxCalls);
-    if (count === this.#owed.count && positions.length === this.#owed.positions.length) return undefined;
-    this.#owed = create(UndosSchema, { count, positions });
-    return this.#owed;
+    const change = this.#change(this.#registered, this.#owed);
+    this.#owed = change ?? this.#owed;
+    return change;
+  }
+
+  /** Returns a function that is like `takeChange`, for a write that stores none of the calls that are made from now on. */
+  changeBeforeNextCall(): () => OwedUndos | undefined {
+    const owed = this.#owed;
+    const storedCalls = this.round.calls.length;
+    return () => {
+      const firstAfterNewCall = this.#registered.findIndex(({ position }) => position > storedCalls);
+      return this.#change(firstAfterNewCall < 0 ? this.#registered : this.#registered.slice(0, firstAfterNewCall), owed);
+    };
+  }
+
+  #change(registered: UndoFunction[], owed: OwedUndos): OwedUndos | undefined {
+    const count = Math.max(owed.count, registered.length);
+    const positions = [...owed.positions, ...this.#newPositions(registered, owed)].sort((a, b) => a - b).slice(0, 2 * maxCalls);
+    if (count === owed.count && positions.length === owed.positions.length) return undefined;
+    return create(UndosSchema, { count, positions });
   }
 
   /** Returns the positions of the registered functions that are not among the stored ones. */
-  #newPositions(): number[] {
+  #newPositions(registered = this.#registered, owed = this.#owed): number[] {
     const stored = new Map<number, number>();
-    for (const position of this.#owed.positions) {
+    for (const position of owed.positions) {
       const today = this.#positionToday(position);
       stored.set(today, (stored.get(today) ?? 0) + 1);
     }
     const added: number[] = [];
-    for (const { position } of this.#registered) {
+    for (const { position } of registered) {
       const left = stored.get(position) ?? 0;
       if (left > 0) stored.set(position, left - 1);
       else added.push(position);

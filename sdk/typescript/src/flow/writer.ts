@@ -33,6 +33,8 @@ const emptyWrite: Write = { ...create(RoundSchema), undos: undefined, awaited: u
 interface HeldAnswer {
   write: Write;
   onStored: () => void;
+  /** Returns what the flow owes with the undo functions that directly follow the step, if that is more than before. */
+  undosSince: () => Write["undos"];
   /** The function has done something that must not share its write. */
   isReleased?: boolean;
 }
@@ -157,7 +159,7 @@ export class Writer {
    */
   async holdAnswer(onStored: () => void): Promise<void> {
     const write = await this.#takeAll();
-    if (write.calls.length === 1 && isEmpty({ ...write, calls: [] })) this.#held = { write, onStored };
+    if (write.calls.length === 1 && isEmpty({ ...write, calls: [] })) this.#held = { write, onStored, undosSince: this.round.undos.changeBeforeNextCall() };
     else await this.#sendAndGoOn(write, onStored);
   }
 
@@ -179,7 +181,7 @@ export class Writer {
   async storeHeldAnswer(): Promise<void> {
     const held = this.#held;
     this.#held = undefined;
-    if (held) await this.#sendAndGoOn(held.write, held.onStored);
+    if (held) await this.#sendAndGoOn(held.write, held.onStored, held.undosSince);
   }
 
   #addHeldAnswer(write: Write): HeldAnswer | undefined {
@@ -262,11 +264,14 @@ export class Writer {
     return stored;
   }
 
-  async #sendAndGoOn(write: Write, onStored?: () => void): Promise<void> {
+  async #sendAndGoOn(write: Write, onStored?: () => void, undosSince?: HeldAnswer["undosSince"]): Promise<void> {
     const { stopping } = await this.#send(write);
     onStored?.();
-    // The next round sees what the cancel has done.
-    if (stopping && !this.round.state.stopping) throw new ExitSignal({ type: "rerun" });
+    if (!stopping || this.round.state.stopping) return;
+    // The next round sees what the cancel has done. It may run other code, which has to know what the flow owes.
+    const undos = undosSince?.();
+    if (undos) await this.#send({ ...emptyWrite, undos });
+    throw new ExitSignal({ type: "rerun" });
   }
 
   /** Returns the published state, if it differs from the stored one. */
