@@ -1,6 +1,7 @@
 package round
 
 import (
+	"cmp"
 	"slices"
 
 	heddlev1 "github.com/heddle-io/heddle/internal/gen/heddle/v1"
@@ -22,10 +23,11 @@ func (r *Round) storeOrHoldAnswer(c *Call) *exit {
 		return &exit{kind: exitStuck, err: err}
 	}
 	r.heldAnswer.Store(request)
+	r.callsAtHeldAnswer = int32(len(r.calls))
 	return nil
 }
 
-// storeHeldAnswer stores an answer that is held back, and no other change. It returns nil if the round may go on.
+// storeHeldAnswer stores an answer that is held back, and no other call. It returns nil if the round may go on.
 func (r *Round) storeHeldAnswer() *exit {
 	request := r.heldAnswer.Swap(nil)
 	switch {
@@ -35,7 +37,22 @@ func (r *Round) storeHeldAnswer() *exit {
 		_, _ = r.engine.StoreCalls(r.ctx, request)
 		return nil
 	}
-	return r.send(request)
+	end := r.send(request)
+	if isStored := r.pending.writes > request.GetWrites(); isStored && end != nil {
+		return cmp.Or(r.storeUndosBeforeNewCalls(), end)
+	}
+	return end
+}
+
+// storeUndosBeforeNewCalls stores the undo functions that were registered before the first call that is not stored.
+// The round has learnt of a cancellation and drops its other changes, but the next round may run other code.
+func (r *Round) storeUndosBeforeNewCalls() *exit {
+	r.undos = slices.DeleteFunc(r.undos, func(u undoFunction) bool { return u.position > r.callsAtHeldAnswer })
+	undos := r.undosToStore()
+	if undos == nil {
+		return nil
+	}
+	return r.send(&heddlev1.Round{Writes: r.pending.writes, Undos: undos})
 }
 
 // addHeldAnswer moves an answer that is held back into a request, and returns what it has taken, or nil.

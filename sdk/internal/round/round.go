@@ -103,6 +103,8 @@ type Round struct {
 	stepNotStored bool
 	// heldAnswer is the request that stores such an answer, while the round holds that back.
 	heldAnswer atomic.Pointer[heddlev1.Round]
+	// callsAtHeldAnswer is how many calls were stored when that answer was held back.
+	callsAtHeldAnswer int32
 	hasRunStep bool
 	// abandoned is true if the round has ended without waiting for its function.
 	abandoned bool

@@ -38,3 +38,29 @@ func TestCancelDuringAStepKeepsTheNextUndoFunction(t *testing.T) {
 	}
 	playStories(t, stories)
 }
+
+// Of the changes after the step, only the undo functions are stored, and none that follows a call which is dropped.
+func TestCancelDuringAStepStoresNothingElse(t *testing.T) {
+	charge := stepThat("charge", simple(func(f *function) { cancelled(f.fake) }))
+	refund := undo(step("refund"))
+	const (
+		storesUndo = "write; run charge; write; write; next round at once"
+		refunds    = "write; run refund; write; cancelled: the flow was cancelled"
+	)
+	playStories(t, map[string]story{
+		"a message is not accepted": {
+			{after: posted("go", "x"), code: do(charge, refund, take("go"), undo(step("reject")), accept, child("ship")), want: storesUndo},
+			{want: refunds},
+		},
+		"faulty code leaves no trace": {
+			{code: do(charge, refund, tag("bad"), publish(7), panics), want: storesUndo},
+			{code: do(charge, refund, child("ship")), want: refunds},
+		},
+		"a state that cannot be encoded does not matter": {
+			{code: do(charge, refund, publish(make(chan int)), child("ship")), want: storesUndo},
+		},
+		"there is no write without an undo function": {
+			{code: do(charge, child("ship")), want: "write; run charge; write; next round at once"},
+		},
+	})
+}

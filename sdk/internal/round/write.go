@@ -200,11 +200,6 @@ func (r *Round) send(out *heddlev1.Round) *exit {
 	r.clockUs = max(r.clockUs, r.engine.NowUs())
 	r.paused = res.GetPaused()
 	if res.GetStopping() && !r.stopping {
-		// The request may have had only a held answer. Undo functions that were registered since then are
-		// stored too, because the next round may run other code.
-		if r.undosToStore() != nil {
-			return r.write()
-		}
 		return &exit{kind: exitParked} // the next round sees what the cancel has done
 	}
 	return nil

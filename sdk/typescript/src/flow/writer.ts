@@ -177,7 +177,7 @@ export class Writer {
     if (this.#held) this.#held.isReleased = true;
   }
 
-  /** Stores the held answer, and no other change. It throws if the round must not go on. */
+  /** Stores the held answer, and no other call. It throws if the round must not go on. */
   async storeHeldAnswer(): Promise<void> {
     const held = this.#held;
     this.#held = undefined;
