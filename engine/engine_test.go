@@ -34,7 +34,7 @@ func TestDeadProcess(t *testing.T) {
 
 // The times that the documentation promises.
 func TestRunTimes(t *testing.T) {
-	if all := defaultRunTimeouts.functions.Total() + defaultRunTimeouts.engine; all != 28*time.Second {
+	if all := defaultRunTimeouts.functions.Total() + defaultRunTimeouts.engine + abandonedCallTimeout; all != 28*time.Second {
 		t.Errorf("a stop takes up to %s", all)
 	}
 }

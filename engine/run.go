@@ -13,7 +13,7 @@ import (
 // defaultRunTimeouts add up to less than the 30 seconds that Kubernetes waits for a stop.
 var defaultRunTimeouts = runTimeouts{
 	functions: stoptime.Limits{Handlers: 15 * time.Second, Grace: 3 * time.Second, Reports: 4 * time.Second, Close: time.Second},
-	engine:    5 * time.Second,
+	engine:    5*time.Second - abandonedCallTimeout,
 }
 
 // runTimeouts say how long Run waits for its functions to stop, and then for the engine.

@@ -168,8 +168,8 @@ func TestStopWhilePostgresIsSilent(t *testing.T) {
 	if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "may or may not") {
 		t.Errorf("stop: %v; want it to say that something was left", err)
 	}
-	if err := await.Receive(t, "the submission ends", submitted); connect.CodeOf(err) != connect.CodeUnavailable {
-		t.Errorf("the submission without an answer: %v", err)
+	if err := await.Receive(t, "the submission ends", submitted); connect.CodeOf(err) != connect.CodeUnavailable || !connect.IsWireError(err) {
+		t.Errorf("the submission without an answer: %v; want the engine's own error", err)
 	}
 	if n := w.Acked.Load(); n != 0 {
 		t.Errorf("%d reports without an answer were acknowledged", n)
