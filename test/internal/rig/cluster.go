@@ -200,7 +200,8 @@ func (c *Cluster) findLeader(ctx context.Context, limit time.Duration) (leader *
 		asking.Go(func() {
 			status, err := c.statusWithin(ctx, n, limit)
 			statuses[i] = status
-			answers[i] = fmt.Sprintf("%s is %q in term %d (%v)", n.ID, status.GetState(), status.GetTerm(), err)
+			answers[i] = fmt.Sprintf("%s is %q in term %d (dispatching: %v, trouble: %q, error: %v)",
+				n.ID, status.GetState(), status.GetTerm(), status.GetDispatching(), status.GetTrouble(), err)
 		})
 	}
 	asking.Wait()
@@ -224,9 +225,8 @@ func (c *Cluster) AwaitLeader(ctx context.Context, not *Node) (*Node, error) {
 		if time.Since(began) > quickFor {
 			limit = patientStatus
 		}
-		if ctx.Err() == nil { // afterwards no node could answer
-			leader, answers = c.findLeader(ctx, limit)
-		}
+		// The end of ctx does not interrupt the questions, so the error has the real answers.
+		leader, answers = c.findLeader(context.WithoutCancel(ctx), limit)
 		if leader == nil || leader == not {
 			return fmt.Errorf("no node dispatches: %s", strings.Join(answers, "; "))
 		}
