@@ -196,7 +196,24 @@ func among(closed map[string]process, uid uint32) error {
 	return nil
 }
 
-// processes are the likeliest first: this one, then the youngest.
+// recentCallers are the processes in which the latest searches have ended, the last one first. Without them, each
+// connection of an old program, such as a browser, would need a pass over the open files of all younger processes.
+var recentCallers struct {
+	sync.Mutex
+	pids []string
+}
+
+// maxRecentCallers bounds recentCallers.
+const maxRecentCallers = 8
+
+func noteCaller(pid string) {
+	recentCallers.Lock()
+	defer recentCallers.Unlock()
+	others := slices.DeleteFunc(recentCallers.pids, func(other string) bool { return other == pid })
+	recentCallers.pids = append([]string{pid}, others[:min(len(others), maxRecentCallers-1)]...)
+}
+
+// processes are the likeliest first: this one, then recent callers, then the youngest.
 func processes() ([]string, error) {
 	dir, err := os.Open("/proc")
 	if err != nil {
@@ -218,6 +235,13 @@ func processes() ([]string, error) {
 	for _, pid := range slices.Backward(pids) {
 		all = append(all, strconv.Itoa(pid))
 	}
+	recentCallers.Lock()
+	defer recentCallers.Unlock()
+	for _, pid := range slices.Backward(recentCallers.pids) {
+		if i := slices.Index(all, pid); i > 0 { // otherwise it has ended
+			all = slices.Insert(slices.Delete(all, i, i+1), 1, pid)
+		}
+	}
 	return all, nil
 }
 
@@ -235,6 +259,9 @@ func searchProcess(pid string, wanted map[string][]holderSearch) error {
 	}
 	for _, f := range slices.Backward(files) { // a new socket mostly has one of the highest numbers
 		link, _ := os.Readlink(filepath.Join(dir, f)) // it is empty for a file that was closed meanwhile
+		if len(wanted[link]) > 0 && pid != "self" {
+			noteCaller(pid)
+		}
 		for _, search := range wanted[link] {
 			search.verdict <- refuseRelay(pid)
 		}

@@ -8,7 +8,10 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"os"
+	"os/exec"
 	"runtime"
+	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -343,4 +346,44 @@ func BenchmarkJudge(b *testing.B) {
 			}
 		}
 	})
+}
+
+// A program that calls again is found without a pass over the processes that have started after it.
+func TestRecentCallersAreSearchedFirst(t *testing.T) {
+	start := func(files ...*os.File) string {
+		cmd := exec.CommandContext(t.Context(), "sleep", "600")
+		cmd.ExtraFiles = files
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { _ = cmd.Wait() }) // the end of the test has killed it
+		return strconv.Itoa(cmd.Process.Pid)
+	}
+	var callers []string
+	for range maxRecentCallers + 1 {
+		fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := socket{uid: uint32(os.Geteuid()), inode: pair{client: fd}.inode(t)}
+		file := os.NewFile(uintptr(fd), "socket")
+		callers = append(callers, start(file))
+		if err := errors.Join(file.Close(), holder(s)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	start() // is younger than all callers
+
+	order, err := processes()
+	if err != nil {
+		t.Fatal(err)
+	}
+	slices.Reverse(callers)
+	want := append([]string{"self"}, callers[:maxRecentCallers]...)
+	if got := order[:len(want)]; !slices.Equal(got, want) {
+		t.Errorf("the search begins with %v, want %v", got, want)
+	}
+	if rest := order[len(want):]; !slices.Contains(rest, callers[maxRecentCallers]) || slices.Contains(rest, callers[0]) {
+		t.Errorf("the search continues with %v; want each other process once", rest)
+	}
 }
