@@ -12,6 +12,13 @@ import (
 // its report has the answer. Before anything else, the flow stores the answer by itself.
 // So no effect ever depends on an answer that could be lost, and a fault of the code cannot make the step run again.
 
+// storedState is what a round has stored at some point.
+type storedState struct {
+	calls        int32
+	undosWritten int
+	owedUndos    *heddlev1.Undos
+}
+
 // storeOrHoldAnswer takes the answer of a step that has just ended. It returns nil if the round may go on.
 func (r *Round) storeOrHoldAnswer(c *Call) *exit {
 	mayHold := r.storesStepsFirst() && !c.isUnsuccessful() && r.ctx.Err() == nil && !r.replaysAfterStep()
@@ -23,7 +30,7 @@ func (r *Round) storeOrHoldAnswer(c *Call) *exit {
 		return &exit{kind: exitStuck, err: err}
 	}
 	r.heldAnswer.Store(request)
-	r.callsAtHeldAnswer = int32(len(r.calls))
+	r.beforeHeldAnswer = storedState{calls: int32(len(r.calls)), undosWritten: r.pending.undosWritten, owedUndos: r.owedUndos}
 	return nil
 }
 
@@ -38,16 +45,19 @@ func (r *Round) storeHeldAnswer() *exit {
 		return nil
 	}
 	end := r.send(request)
-	if isStored := r.pending.writes > request.GetWrites(); isStored && end != nil {
+	if learntOfCancel := end != nil && r.pending.writes > request.GetWrites(); learntOfCancel {
 		return cmp.Or(r.storeUndosBeforeNewCalls(), end)
 	}
 	return end
 }
 
 // storeUndosBeforeNewCalls stores the undo functions that were registered before the first call that is not stored.
-// The round has learnt of a cancellation and drops its other changes, but the next round may run other code.
+// A round that has learnt of a cancellation drops its other changes. If the next round runs code that stops before
+// those functions, only this record shows that they are owed.
 func (r *Round) storeUndosBeforeNewCalls() *exit {
-	r.undos = slices.DeleteFunc(r.undos, func(u undoFunction) bool { return u.position > r.callsAtHeldAnswer })
+	stored := r.beforeHeldAnswer
+	r.owedUndos, r.pending.undosWritten = stored.owedUndos, stored.undosWritten // a write that failed may have changed them
+	r.undos = slices.DeleteFunc(r.undos, func(u undoFunction) bool { return u.position > stored.calls })
 	undos := r.undosToStore()
 	if undos == nil {
 		return nil

@@ -103,9 +103,9 @@ type Round struct {
 	stepNotStored bool
 	// heldAnswer is the request that stores such an answer, while the round holds that back.
 	heldAnswer atomic.Pointer[heddlev1.Round]
-	// callsAtHeldAnswer is how many calls were stored when that answer was held back.
-	callsAtHeldAnswer int32
-	hasRunStep bool
+	// beforeHeldAnswer is what was stored when that answer was held back.
+	beforeHeldAnswer storedState
+	hasRunStep       bool
 	// abandoned is true if the round has ended without waiting for its function.
 	abandoned bool
 	// callsToCheck is set in a test: up to so many calls, the round ends after each step.

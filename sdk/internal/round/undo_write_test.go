@@ -59,6 +59,10 @@ func TestCancelDuringAStepStoresNothingElse(t *testing.T) {
 		"a state that cannot be encoded does not matter": {
 			{code: do(charge, refund, publish(make(chan int)), child("ship")), want: storesUndo},
 		},
+		"nor does it if the next step's write fails on it": {
+			{code: do(charge, refund, publish(make(chan int)), step("ship")), want: storesUndo},
+			{code: do(charge, step("check"), refund), want: "stuck: the flow has to run 1 undo function..."},
+		},
 		"there is no write without an undo function": {
 			{code: do(charge, child("ship")), want: "write; run charge; write; next round at once"},
 		},
