@@ -196,8 +196,9 @@ func among(closed map[string]process, uid uint32) error {
 	return nil
 }
 
-// recentCallers are the processes in which the latest searches have ended, the last one first. Without them, each
+// recentCallers are the trusted processes that the latest searches found, the last one first. Without them, each
 // connection of an old program, such as a browser, would need a pass over the open files of all younger processes.
+// If several processes share a socket, the first one found decides.
 var recentCallers struct {
 	sync.Mutex
 	pids []string
@@ -259,11 +260,12 @@ func searchProcess(pid string, wanted map[string][]holderSearch) error {
 	}
 	for _, f := range slices.Backward(files) { // a new socket mostly has one of the highest numbers
 		link, _ := os.Readlink(filepath.Join(dir, f)) // it is empty for a file that was closed meanwhile
-		if len(wanted[link]) > 0 && pid != "self" {
-			noteCaller(pid)
-		}
 		for _, search := range wanted[link] {
-			search.verdict <- refuseRelay(pid)
+			verdict := refuseRelay(pid)
+			if verdict == nil && pid != "self" {
+				noteCaller(pid)
+			}
+			search.verdict <- verdict
 		}
 		delete(wanted, link)
 		if len(wanted) == 0 {

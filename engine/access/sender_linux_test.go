@@ -384,6 +384,6 @@ func TestRecentCallersAreSearchedFirst(t *testing.T) {
 		t.Errorf("the search begins with %v, want %v", got, want)
 	}
 	if rest := order[len(want):]; !slices.Contains(rest, callers[maxRecentCallers]) || slices.Contains(rest, callers[0]) {
-		t.Errorf("the search continues with %v; want each other process once", rest)
+		t.Errorf("the search continues with %v; want the oldest caller, and not the newest one again", rest)
 	}
 }
