@@ -18,8 +18,9 @@ const (
 // leaves no goroutines running. Workers keep their jobs until the next start. Stop also aborts a Start in progress.
 // Further calls do nothing.
 //
-// If ctx is done first, Stop abandons the pending calls and reports, and returns an error that counts them. Those calls get
-// up to half a second to send their errors. Workers resend the abandoned reports. A COMMIT that was in progress may or may not have succeeded.
+// If ctx is done first, Stop abandons the pending calls and reports, and returns an error that counts them. Those
+// calls get up to half a second to send their errors. Workers resend the abandoned reports.
+// A COMMIT that was in progress may or may not have succeeded.
 func (e *Engine) Stop(ctx context.Context) error {
 	if e.state.Swap(stateStopped) == stateStopped {
 		return nil
