@@ -197,7 +197,7 @@ func among(closed map[string]process, uid uint32) error {
 }
 
 // recentCallers are the trusted processes that the latest searches found, the last one first. Without them, each
-// connection of an old program, such as a browser, would need a pass over the open files of all younger processes.
+// connection from a long-running process, such as a browser, would scan the open files of every newer process.
 // If several processes share a socket, the first one found decides.
 var recentCallers struct {
 	sync.Mutex

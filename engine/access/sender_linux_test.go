@@ -348,7 +348,7 @@ func BenchmarkJudge(b *testing.B) {
 	})
 }
 
-// A program that calls again is found without a pass over the processes that have started after it.
+// A repeat caller is found without scanning newer processes.
 func TestRecentCallersAreSearchedFirst(t *testing.T) {
 	start := func(files ...*os.File) string {
 		cmd := exec.CommandContext(t.Context(), "sleep", "600")
@@ -372,7 +372,7 @@ func TestRecentCallersAreSearchedFirst(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	start() // is younger than all callers
+	start() // newer than every caller
 
 	order, err := processes()
 	if err != nil {
