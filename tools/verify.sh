@@ -5,11 +5,24 @@ set -eu
 built=$(mktemp -d)
 trap 'rm -rf "$built"' EXIT
 fail=0
+
+# check MESSAGE COMMAND... runs a command. Its output is printed only if it fails, followed by the message.
+# On a fresh machine, hundreds of downloads would otherwise hide the cause.
+check() {
+	message=$1
+	shift
+	"$@" >"$built/output" 2>&1 && return
+	status=$?
+	sed '/^go: downloading /d' "$built/output"
+	echo "$message (exit status $status)"
+	fail=1
+}
+
 go build -C tools -ldflags=-s -o "$built/" ./apicheck
-"$built/apicheck" tools/apicheck/released || fail=1
-(cd engine/admin/ui && npm run --silent build -- "$built/dist") || fail=1
-diff -rq engine/admin/dist "$built/dist" || { echo "engine/admin/dist is stale; run make ui"; fail=1; }
+check "the check of the Go API failed" "$built/apicheck" tools/apicheck/released
+check "the admin page does not build" npm --prefix engine/admin/ui run --silent build -- "$built/dist"
+check "engine/admin/dist is stale; run make ui" diff -rq engine/admin/dist "$built/dist"
 for module; do
-	go mod tidy -C "$module" -diff || { echo "$module/go.mod is not tidy; run go mod tidy"; fail=1; }
+	check "$module/go.mod is not tidy, or a download failed; run go mod tidy" go mod tidy -C "$module" -diff
 done
 exit $fail
