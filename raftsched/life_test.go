@@ -22,6 +22,24 @@ func joiner(id string) JoinRequest {
 	return JoinRequest{Member: fsm.Member{ID: id, RaftAddr: id + ":1", Features: fsm.Features()}}
 }
 
+// A member that announces its record can win an election before the request arrives, which then reaches that member itself.
+func TestALeaderAcceptsItsOwnAnnouncement(t *testing.T) {
+	three(t, func(t *testing.T, r *ring) {
+		node, _ := r.lead().now()
+		own := JoinRequest{Member: node.cfg.memberRecord(), Cluster: node.Cluster()}
+		if id, err := node.Join(t.Context(), own); err != nil || id != node.Cluster() {
+			t.Errorf("its own announcement: cluster %v, error %v", id, err)
+		}
+		elsewhere := own
+		elsewhere.Member.RaftAddr = "elsewhere:1"
+		for name, req := range map[string]JoinRequest{"at another address": elsewhere, "without data": {Member: own.Member}} {
+			if _, err := node.Join(t.Context(), req); !errors.Is(err, ErrIDTaken) {
+				t.Errorf("a node with the leader's ID %s: got %v, want %v", name, err, ErrIDTaken)
+			}
+		}
+	})
+}
+
 // TestJoinRefusals: each names its reason and says what to do.
 func TestJoinRefusals(t *testing.T) {
 	three(t, func(t *testing.T, r *ring) {

@@ -148,6 +148,8 @@ func (r *reign) addOrUpdateMember(ctx context.Context, req JoinRequest) error {
 	fresh := req.Cluster == uid.Workflow{}
 	s, known := n.raftServer(m.ID)
 	switch {
+	case !fresh && m.Equal(n.cfg.memberRecord()):
+		return nil // this node sent the request before it was elected, and a leader writes its own record
 	case m.ID == n.cfg.ID:
 		return fmt.Errorf("%w: node id %q belongs to the leader at %s; give the other node its own --node-id", ErrIDTaken, m.ID, n.cfg.address())
 	case !known && !fresh:
