@@ -2,10 +2,13 @@ package raftsched
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
 )
 
 // The leader's program stays up and never calls Stop. The others elect a leader all the same.
@@ -27,6 +30,33 @@ func TestLeaderWithHungDiskIsReplaced(t *testing.T) {
 			t.Errorf("another leader after %v", d)
 		}
 		k.mustBeat()
+	})
+}
+
+// Raft queues the request while it waits for the disk, and may never answer it after it has been shut down.
+// Stop waits for the transfer, and so would hang too.
+func TestTransferEndsWhenTheLeaderFails(t *testing.T) {
+	three(t, func(t *testing.T, r *ring) {
+		leader := r.lead()
+		node, p := leader.now()
+		successor, _ := node.raftServer(r.others(leader)[0].id)
+		p.mu.Lock()
+		p.mayFail = true
+		p.mu.Unlock()
+		p.pause(true)
+		r.wg.Go(func() { _, _, _ = node.OpenSession(context.Background(), Worker{Name: "w", Process: "p1"}) })
+		r.await(time.Second, "the leader waits for its disk", func() bool { return node.health.writes.Pending() != 0 })
+
+		result := make(chan error, 1)
+		go func() { result <- node.transferRaftLeadership(successor) }()
+		select {
+		case err := <-result:
+			if !errors.Is(err, raft.ErrRaftShutdown) {
+				t.Errorf("got %v, want %v", err, raft.ErrRaftShutdown)
+			}
+		case <-time.After(time.Minute):
+			t.Error("the transfer is still waiting a minute after the disk began to hang")
+		}
 	})
 }
 
