@@ -191,9 +191,9 @@ bench: ## Heddle beside River, Restate, DBOS and Temporal (needs the commands re
 	cd bench && $(GO) run . -peer heddle -w noop,step -runs 5 -json
 	cd bench && $(GO) run . -peer heddle,river -w noop,steady,single,latency,chain -seconds 3 -runs 3 -json
 	cd bench && $(GO) run -tags restate . -peer $(SHORT_PEERS) -w flow4,children4 -seconds 3 -runs 3 -json
-	cd bench && $(GO) run -tags restate . -peer $(SHORT_PEERS) -w row4,messages -callers 64 -seconds 3 -runs 3 -json
-	cd bench && $(GO) run -tags restate . -peer $(SHORT_PEERS) -w flow4,row4,messages -callers 1 -seconds 1 -runs 3 -json
-	cd bench && $(GO) run . -peer heddle-embedded,dbos -w flow4,row4,messages -callers 1 -seconds 3 -runs 3 -json
+	cd bench && $(GO) run -tags restate . -peer $(SHORT_PEERS) -w row4,messages -callers 64 -seconds 3 -runs 7 -json
+	cd bench && $(GO) run -tags restate . -peer $(SHORT_PEERS) -w flow4,row4,messages -callers 1 -seconds 1 -runs 7 -json
+	cd bench && $(GO) run . -peer heddle-embedded,dbos -w flow4,row4,messages -callers 1 -seconds 3 -runs 7 -json
 	cd bench && $(GO) run . -peer heddle,dbos -w flow4,row4,messages -callers 1 -away 2ms -seconds 1 -runs 3 -json
 	cd bench && $(GO) run -tags temporal . -peer heddle,heddle-resident,temporal -w $(LONG) -runs 3 -json
 
