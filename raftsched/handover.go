@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"time"
 
@@ -177,13 +176,7 @@ var errNoSuccessor = errors.New("no other voter responds")
 
 // transferRaftLeadership asks Raft to make another server the leader. The reign must have ended before.
 func (n *Node) transferRaftLeadership(to raft.Server) error {
-	future := n.raft.LeadershipTransferToServer(to.ID, to.Address)
-	// Raft does not answer a request that is still queued when it shuts down. The future has a channel that ends the
-	// wait, but Raft neither sets it nor exports the future's type. A request that was not queued is not a pointer.
-	if v := reflect.ValueOf(future); v.Kind() == reflect.Pointer {
-		v.Elem().FieldByName("ShutdownCh").Set(reflect.ValueOf(n.failed))
-	}
-	return future.Error()
+	return awaitFuture(n.raft.LeadershipTransferToServer(to.ID, to.Address), n.failed)
 }
 
 // handOverAfterFailure gives up the leadership after a reign has failed, provided that the database responds to

@@ -42,10 +42,11 @@ func (n *Node) changeMembers(ctx context.Context, f func(context.Context, *reign
 // abort is closed.
 func (r *reign) awaitRaft(ctx context.Context, abort <-chan struct{}, call func() raft.Future) error {
 	done := make(chan error, 1)
-	go func() { done <- call().Error() }()
+	go func() { done <- awaitFuture(call(), r.node.failed) }()
 	select {
 	case err := <-done:
-		if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipLost) || errors.Is(err, raft.ErrLeadershipTransferInProgress) {
+		if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipLost) || errors.Is(err, raft.ErrLeadershipTransferInProgress) ||
+			errors.Is(err, raft.ErrRaftShutdown) {
 			return fmt.Errorf("%w (%w)", ErrNotLeader, err)
 		}
 		return err

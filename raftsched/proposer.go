@@ -20,7 +20,7 @@ type proposer struct {
 	onOutcome func(error)
 	// raftFailed is closed when the node has stopped Raft after a failure. Raft may then never deliver the
 	// outstanding results.
-	raftFailed <-chan struct{}
+	raftFailed chan struct{}
 
 	mu     sync.Mutex
 	queue  []proposal
@@ -101,14 +101,7 @@ func (p *proposer) run(waiting chan<- proposal) {
 
 // await waits for the result of one entry, and calls its done.
 func (p *proposer) await(w proposal) {
-	outcome := make(chan error, 1)
-	go func() { outcome <- w.Error() }()
-	var err error
-	select {
-	case err = <-outcome:
-	case <-p.raftFailed:
-		err = raft.ErrRaftShutdown
-	}
+	err := awaitFuture(w.ApplyFuture, p.raftFailed)
 	p.completed.Add(1)
 	p.onOutcome(err)
 	if err != nil {
