@@ -189,7 +189,8 @@ bench: ## Heddle beside River, Restate, DBOS and Temporal (needs the commands re
 	cd bench && $(GO) run -tags restate . -peer $(SHORT_PEERS),river -w pipeline,pipeline-bulk -runs 3 -json
 	cd bench && $(GO) run . -peer heddle,heddle-three,river -w pipeline-realistic -runs 7 -json
 	cd bench && $(GO) run . -peer heddle -w noop,step -runs 5 -json
-	cd bench && $(GO) run . -peer heddle,river -w noop,steady,single,latency,chain -seconds 3 -runs 3 -json
+	cd bench && $(GO) run . -peer heddle,river -w noop,steady,single,chain -seconds 3 -runs 3 -json
+	cd bench && $(GO) run . -peer heddle,river -w latency -seconds 3 -runs 7 -json
 	cd bench && $(GO) run -tags restate . -peer $(SHORT_PEERS) -w flow4,children4 -seconds 3 -runs 3 -json
 	cd bench && $(GO) run -tags restate . -peer $(SHORT_PEERS) -w row4,messages -callers 64 -seconds 3 -runs 7 -json
 	cd bench && $(GO) run -tags restate . -peer $(SHORT_PEERS) -w flow4,row4,messages -callers 1 -seconds 1 -runs 7 -json
