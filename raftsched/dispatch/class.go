@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// idleAfterMicros is how long a class may have no poll before its streams are no longer read.
+// idleAfterMicros is how long a class may have no poll before its streams are no longer swept.
 const idleAfterMicros = 2_000_000
 
 // class is a set of sessions that serve the same queues, with the same weights, and the same kinds.

@@ -73,6 +73,7 @@ func (d *Dispatcher) finishLoad(load *Load, result *Loaded, m Mark) {
 			return
 		}
 	}
+	s.hasNews = s.hasNews && (d.needsRefill(s) || s.needsSearch())
 	d.refreshStream(s)
 	d.queueLoadIfNeeded(s)
 }
@@ -222,6 +223,7 @@ func (d *Dispatcher) admitRow(row *Row, entry indexEntry) {
 		d.trimSomeWindows()
 	default:
 		s.noteRowLeftInDatabase(pos)
+		d.loadNews(s)
 	}
 	d.refreshStream(s)
 	d.queueLoadIfNeeded(s)

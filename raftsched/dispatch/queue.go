@@ -90,7 +90,7 @@ func (d *Dispatcher) SetRoutes(routes []Route) {
 	d.routesWanted = false // a route that is still unknown is asked for again only when another row names it
 }
 
-// PauseQueue pauses or resumes a queue. While it is paused, its rows stay in memory, but none is matched or read.
+// PauseQueue pauses or resumes a queue. While it is paused, its rows stay in memory, but none is matched.
 func (d *Dispatcher) PauseQueue(name string, paused bool) {
 	q := d.queueFor(name)
 	if q.paused == paused {

@@ -65,12 +65,11 @@ func (d *Dispatcher) Wants(now int64) Wants {
 	d.now = now
 	d.fireStreamTimers()
 	d.deactivateIdleClasses()
-	w := Wants{Routes: d.routesWanted}
+	w := Wants{Routes: d.routesWanted, Loads: d.beginLoads()}
 	d.routesWanted = false
 	if d.activeClasses == 0 {
 		return w
 	}
-	w.Loads = d.beginLoads()
 	if !d.scan.inFlight && isDue(now, d.scan.due, d.config.ScanEvery) {
 		w.Scan = d.beginScan()
 	}
@@ -114,7 +113,7 @@ func (d *Dispatcher) beginLoads() []Load {
 
 // needsLoad reports whether a stream needs a refill or a search, and can have it now.
 func (d *Dispatcher) needsLoad(s *stream) bool {
-	return !s.dropped && !s.load.inFlight && s.route.isServed() && (d.needsRefill(s) || s.needsSearch())
+	return !s.dropped && !s.load.inFlight && (s.hasNews || s.route.isServed()) && (d.needsRefill(s) || s.needsSearch())
 }
 
 // needsRefill reports whether a window is less than half full, and the database may have more rows within the horizon.
@@ -226,6 +225,13 @@ func (d *Dispatcher) queueLoadIfNeeded(s *stream) {
 	}
 }
 
+// loadNews is like queueLoadIfNeeded for a stream whose first rows may have changed, but does not wait until somebody polls for it.
+// A poll is matched before any read returns, and would otherwise get a less urgent job.
+func (d *Dispatcher) loadNews(s *stream) {
+	s.hasNews = true
+	d.queueLoadIfNeeded(s)
+}
+
 // queueSweep makes a stream wait for its next sweep. If one is in flight, finishLoad does that later.
 func (d *Dispatcher) queueSweep(s *stream) {
 	if !s.inSweepQueue && !s.sweep.inFlight {
@@ -255,7 +261,7 @@ func (s *stream) wantSearchFrom(pos Cursor) {
 func (d *Dispatcher) searchNow(s *stream, pos Cursor) {
 	s.searchPages = 0
 	s.wantSearchFrom(pos)
-	d.queueLoadIfNeeded(s)
+	d.loadNews(s)
 }
 
 // Hint says that these streams may have new rows, such as from another engine. A hint only causes
@@ -283,7 +289,7 @@ func (d *Dispatcher) hintStream(id LanePriority) {
 	case s == nil:
 		d.createAndLoadStream(id)
 	case !s.atEnd && s.resumeReadAt == 0 && !s.load.inFlight:
-		d.queueLoadIfNeeded(s) // the stream has unread rows anyway, and refills will get to the new ones
+		d.loadNews(s) // the stream has unread rows anyway, and refills will get to the new ones
 	case d.sweepsAreSlow && !s.isDistant(): // a distant stream may wait minutes for its sweep
 		recent := Cursor{RunAt: min(s.cursor.RunAt, d.now-hintLookBackMicros)}
 		d.searchNow(s, recent)
@@ -310,8 +316,12 @@ func (d *Dispatcher) Scanned(scan Scan, streams []LanePriority, ok bool) {
 		return
 	}
 	for _, id := range streams {
-		if d.findStream(id) == nil {
-			d.createAndLoadStream(id)
+		if d.findStream(id) != nil {
+			continue
+		}
+		// Not loadNews: if unserved streams evict each other, every pass would read them all.
+		if s := d.createStream(id); s != nil {
+			d.queueLoadIfNeeded(s)
 		}
 	}
 	if len(streams) >= scan.Limit {
@@ -350,8 +360,11 @@ func (d *Dispatcher) NextWake(now int64) (wake int64, ok bool) {
 	if len(d.reservations.holders) > 0 {
 		wake = min(wake, now+reviewEveryMicros) // to cancel reservations that nobody uses
 	}
+	if d.loadQueue.len() > 0 {
+		return now, true
+	}
 	if d.activeClasses > 0 {
-		if d.loadQueue.len() > 0 || d.routesWanted || d.hasDistantSweeps() {
+		if d.routesWanted || d.hasDistantSweeps() {
 			return now, true
 		}
 		if d.sweepQueue.len() > 0 {

@@ -31,6 +31,7 @@ type stream struct {
 	load              pendingRead // a refill, or a search that is wanted at once
 	lastLoadWasSearch bool        // refills and searches alternate if both are needed
 	sweep             pendingRead // a periodic search
+	hasNews           bool        // loads are wanted even if nobody polls for the stream, until it needs no more
 
 	searchWanted bool
 	searchFrom   Cursor
@@ -162,7 +163,7 @@ func (d *Dispatcher) noteUnrouted(id LanePriority) {
 // createAndLoadStream adds a stream, and has it read from its start.
 func (d *Dispatcher) createAndLoadStream(id LanePriority) {
 	if s := d.createStream(id); s != nil {
-		d.queueLoadIfNeeded(s)
+		d.loadNews(s)
 	}
 }
 

@@ -169,7 +169,7 @@ func TestMovedJobsStartInTheNewOrder(t *testing.T) {
 	p := open(t)
 	const jobs = 600 // more than one page of an operation
 	var seen starts
-	started, proceed := make(chan struct{}), make(chan struct{})
+	started, released, proceed := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	p.workMovables(&seen, "default", 1, func(ctx context.Context, job string) error {
 		if job == "first" {
 			close(started)
@@ -186,7 +186,8 @@ func TestMovedJobsStartInTheNewOrder(t *testing.T) {
 	wf := heddle.NewWorkflow("campaign")
 	early, urgent := wf.Batch("early"), wf.Batch("urgent")
 	early.Add(movable.Job("early"))
-	want := []string{"first"}
+	urgent.Add(movable.Job("released", heddle.JobOptions{Queue: "other"}))
+	want := []string{"first", "released"}
 	for i := range jobs {
 		urgent.Add(movable.Job(fmt.Sprint(i)))
 		want = append(want, fmt.Sprint(i))
@@ -194,12 +195,22 @@ func TestMovedJobsStartInTheNewOrder(t *testing.T) {
 	run := p.submit(wf)
 	const urgentNode = 3
 	p.moves(heddle.JobFilter{ID: lone.ID()}, heddle.Move{Priority: 4}, 1, 0)
-	p.moves(heddle.JobFilter{WorkflowID: run.ID(), Batch: urgentNode}, heddle.Move{Priority: 1}, jobs, 0)
+	p.moves(heddle.JobFilter{WorkflowID: run.ID(), Batch: urgentNode}, heddle.Move{Priority: 1}, jobs+1, 0)
+	// The leader holds the run until just after the move's last commit. A slot that is free by then goes to other work.
+	p.workMovables(&seen, "other", 1, func(context.Context, string) error {
+		close(released)
+		return nil
+	})
+	await.Receive(t, "the run is no longer held", released)
 	close(proceed)
 	p.ends(run, heddle.Succeeded)
 	p.ends(lone, heddle.Succeeded)
-	if got, _ := seen.read(); !slices.Equal(got, append(want, "early", "lone")) {
+	got, where := seen.read()
+	if !slices.Equal(got, append(want, "early", "lone")) {
 		t.Errorf("the jobs ran in the order %v", got)
+	}
+	if where["lone"] != "default:4" {
+		t.Errorf("the lone job ran on %s, want default:4", where["lone"])
 	}
 }
 
