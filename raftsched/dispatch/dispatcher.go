@@ -86,12 +86,14 @@ type Dispatcher struct {
 	matchCutShort bool // it reached the maximum number of matches or maxMatchBytes, so more jobs may be ready
 
 	// What to read.
-	loadQueue       fifo[*stream] // the streams that need a load now
-	sweepQueue      fifo[*stream] // the streams that wait for their next sweep
-	distantQueue    fifo[*stream] // the distant streams whose sweep is due; scanState.distantSweepsLeft paces them
-	scan            scanState
-	routesWanted    bool
-	unroutedStreams map[LanePriority]struct{} // to be created when SetRoutes brings their routes
+	loadQueue        fifo[*stream] // the streams that need a load now
+	preloadQueue     fifo[*stream] // streams that may need a preload
+	preloadsInFlight int
+	sweepQueue       fifo[*stream] // the streams that wait for their next sweep
+	distantQueue     fifo[*stream] // the distant streams whose sweep is due; scanState.distantSweepsLeft paces them
+	scan             scanState
+	routesWanted     bool
+	unroutedStreams  map[LanePriority]struct{} // to be created when SetRoutes brings their routes
 
 	// Limits and shares.
 	limitSet      limitSet

@@ -15,7 +15,7 @@ func (d *Dispatcher) Walked(m Mark, results []Loaded) {
 			if s != nil {
 				d.mergeRead(s, Cursor{}, result, m)
 				d.refreshStream(s)
-				d.queueLoadIfNeeded(s)
+				d.loadAfterChange(s)
 			}
 		}
 	}
@@ -52,6 +52,9 @@ func (d *Dispatcher) finishLoad(load *Load, result *Loaded, m Mark) {
 	}
 	read := *pending
 	*pending = pendingRead{}
+	if read.isPreload {
+		d.finishPreload(s, result != nil)
+	}
 	if load.Sweep {
 		s.sweepDue = d.now + d.config.SweepEvery
 		d.queueSweep(s)
@@ -73,7 +76,6 @@ func (d *Dispatcher) finishLoad(load *Load, result *Loaded, m Mark) {
 			return
 		}
 	}
-	s.hasNews = s.hasNews && (d.needsRefill(s) || s.needsSearch())
 	d.refreshStream(s)
 	d.queueLoadIfNeeded(s)
 }
@@ -223,7 +225,7 @@ func (d *Dispatcher) admitRow(row *Row, entry indexEntry) {
 		d.trimSomeWindows()
 	default:
 		s.noteRowLeftInDatabase(pos)
-		d.loadNews(s)
+		d.loadAfterChange(s)
 	}
 	d.refreshStream(s)
 	d.queueLoadIfNeeded(s)

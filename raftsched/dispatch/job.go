@@ -123,7 +123,7 @@ func (d *Dispatcher) removeWaiting(j *job) {
 	j.stream = nil
 	d.windowRows--
 	d.refreshStream(s)
-	d.loadNews(s)
+	d.loadAfterChange(s)
 }
 
 // discardWaiting forgets a waiting job that has not ended. A later read may bring its row again.

@@ -147,7 +147,7 @@ func (d *Dispatcher) startFirstJob(s *stream) *job {
 	d.windowRows--
 	d.refreshStream(s)
 	d.countAsStarted(j, s.lane)
-	d.queueLoadIfNeeded(s)
+	d.loadAfterChange(s)
 	return j
 }
 

@@ -6,6 +6,8 @@ package dispatch
 //   - A search reads a stream from a position in front of its cursor, for rows that it has missed.
 //   - A sweep is a search that every stream gets periodically, while somebody polls for it. It ends at the horizon.
 //   - A scan lists the streams that have rows.
+//
+// A refill or a search of a stream that nobody polls for is a preload; see preload.go.
 
 const (
 	// These bound the loads that one call of Wants returns, and also its sweeps.
@@ -65,7 +67,7 @@ func (d *Dispatcher) Wants(now int64) Wants {
 	d.now = now
 	d.fireStreamTimers()
 	d.deactivateIdleClasses()
-	w := Wants{Routes: d.routesWanted, Loads: d.beginLoads()}
+	w := Wants{Routes: d.routesWanted, Loads: d.beginPreloads(d.beginLoads())}
 	d.routesWanted = false
 	if d.activeClasses == 0 {
 		return w
@@ -106,6 +108,8 @@ func (d *Dispatcher) beginLoads() []Load {
 			load := d.beginLoad(s)
 			loads = append(loads, load)
 			rows += load.Limit
+		} else {
+			d.queueLoadIfNeeded(s) // its workers may have stopped polling, so that it needs a preload instead
 		}
 	}
 	return loads
@@ -113,7 +117,7 @@ func (d *Dispatcher) beginLoads() []Load {
 
 // needsLoad reports whether a stream needs a refill or a search, and can have it now.
 func (d *Dispatcher) needsLoad(s *stream) bool {
-	return !s.dropped && !s.load.inFlight && (s.hasNews || s.route.isServed()) && (d.needsRefill(s) || s.needsSearch())
+	return !s.dropped && !s.load.inFlight && s.route.isServed() && (d.needsRefill(s) || s.needsSearch())
 }
 
 // needsRefill reports whether a window is less than half full, and the database may have more rows within the horizon.
@@ -219,17 +223,14 @@ func (d *Dispatcher) beginSweep(s *stream) Load {
 }
 
 func (d *Dispatcher) queueLoadIfNeeded(s *stream) {
-	if !s.inLoadQueue && d.needsLoad(s) {
+	switch {
+	case !s.inLoadQueue && d.needsLoad(s):
 		s.inLoadQueue = true
 		d.loadQueue.push(s)
+	case !s.inPreloadQueue && d.needsPreload(s):
+		s.inPreloadQueue = true
+		d.preloadQueue.push(s)
 	}
-}
-
-// loadNews is like queueLoadIfNeeded for a stream whose first rows may have changed, but does not wait until somebody polls for it.
-// A poll is matched before any read returns, and would otherwise get a less urgent job.
-func (d *Dispatcher) loadNews(s *stream) {
-	s.hasNews = true
-	d.queueLoadIfNeeded(s)
 }
 
 // queueSweep makes a stream wait for its next sweep. If one is in flight, finishLoad does that later.
@@ -261,7 +262,7 @@ func (s *stream) wantSearchFrom(pos Cursor) {
 func (d *Dispatcher) searchNow(s *stream, pos Cursor) {
 	s.searchPages = 0
 	s.wantSearchFrom(pos)
-	d.loadNews(s)
+	d.loadAfterChange(s)
 }
 
 // Hint says that these streams may have new rows, such as from another engine. A hint only causes
@@ -289,7 +290,7 @@ func (d *Dispatcher) hintStream(id LanePriority) {
 	case s == nil:
 		d.createAndLoadStream(id)
 	case !s.atEnd && s.resumeReadAt == 0 && !s.load.inFlight:
-		d.loadNews(s) // the stream has unread rows anyway, and refills will get to the new ones
+		d.loadAfterChange(s) // the stream has unread rows anyway, and refills will get to the new ones
 	case d.sweepsAreSlow && !s.isDistant(): // a distant stream may wait minutes for its sweep
 		recent := Cursor{RunAt: min(s.cursor.RunAt, d.now-hintLookBackMicros)}
 		d.searchNow(s, recent)
@@ -319,7 +320,7 @@ func (d *Dispatcher) Scanned(scan Scan, streams []LanePriority, ok bool) {
 		if d.findStream(id) != nil {
 			continue
 		}
-		// Not loadNews: if unserved streams evict each other, every pass would read them all.
+		// No preload: if unserved streams evict each other, every pass would read them all.
 		if s := d.createStream(id); s != nil {
 			d.queueLoadIfNeeded(s)
 		}
@@ -360,11 +361,11 @@ func (d *Dispatcher) NextWake(now int64) (wake int64, ok bool) {
 	if len(d.reservations.holders) > 0 {
 		wake = min(wake, now+reviewEveryMicros) // to cancel reservations that nobody uses
 	}
-	if d.loadQueue.len() > 0 {
+	if d.canBeginPreload() {
 		return now, true
 	}
 	if d.activeClasses > 0 {
-		if d.routesWanted || d.hasDistantSweeps() {
+		if d.loadQueue.len() > 0 || d.routesWanted || d.hasDistantSweeps() {
 			return now, true
 		}
 		if d.sweepQueue.len() > 0 {

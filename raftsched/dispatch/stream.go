@@ -31,7 +31,7 @@ type stream struct {
 	load              pendingRead // a refill, or a search that is wanted at once
 	lastLoadWasSearch bool        // refills and searches alternate if both are needed
 	sweep             pendingRead // a periodic search
-	hasNews           bool        // loads are wanted even if nobody polls for the stream, until it needs no more
+	preloadsLeft      int
 
 	searchWanted bool
 	searchFrom   Cursor
@@ -44,6 +44,7 @@ type stream struct {
 	inSweepQueue   bool
 	inDistantQueue bool
 	inLoadQueue    bool
+	inPreloadQueue bool
 
 	listIndex  int // in Dispatcher.streamList
 	routeIndex int // in route.streams
@@ -51,8 +52,9 @@ type stream struct {
 
 // pendingRead is the state of a read of a stream, from Wants until Loaded.
 type pendingRead struct {
-	inFlight bool
-	after    Cursor // where it begins
+	inFlight  bool
+	isPreload bool
+	after     Cursor // where it begins
 	// mayMissRows says that rows were left in the database while the read was in flight. It may be
 	// too old to see them, so the stream has to be searched from missedFrom afterwards.
 	mayMissRows bool
@@ -163,7 +165,7 @@ func (d *Dispatcher) noteUnrouted(id LanePriority) {
 // createAndLoadStream adds a stream, and has it read from its start.
 func (d *Dispatcher) createAndLoadStream(id LanePriority) {
 	if s := d.createStream(id); s != nil {
-		d.loadNews(s)
+		d.loadAfterChange(s)
 	}
 }
 

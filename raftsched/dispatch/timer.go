@@ -30,7 +30,7 @@ func (d *Dispatcher) fireStreamTimers() {
 		s := d.streamTimers[0]
 		if s.resumeReadAt != 0 && s.resumeReadAt <= d.now {
 			s.resumeReadAt = 0
-			d.loadNews(s)
+			d.loadAfterChange(s)
 		}
 		d.refreshStream(s) // this moves or stops the timer
 	}

@@ -1,6 +1,9 @@
 package dispatch
 
-import "testing"
+import (
+	"fmt"
+	"testing"
+)
 
 // A poll is matched at once with the rows in memory. So an urgent job must be there already, even if it has arrived
 // while nobody could take it.
@@ -12,7 +15,7 @@ func TestUrgentJobIsFirstAfterATimeWithoutPolls(t *testing.T) {
 	const window = 4
 	// readyAhead commits a job behind more rows of its stream than a window can keep, and returns those rows.
 	readyAhead := func(r *rig, last Row) []Row {
-		ahead := r.rows(1, 3*maxWindowGrowth*window)
+		ahead := r.rows(1, (maxWindowGrowth+1)*window)
 		for i := range ahead {
 			ahead[i].Priority = last.Priority
 			ahead[i].RunAt -= second
@@ -34,11 +37,14 @@ func TestUrgentJobIsFirstAfterATimeWithoutPolls(t *testing.T) {
 			return func() {}
 		},
 		"the queue is paused": func(r *rig) func() {
+			r.wait(2, 1, Queue{Name: "a"})
 			r.pausedQ["a"] = true
 			r.d.PauseQueue("a", true)
 			return func() {
 				clear(r.pausedQ)
 				r.d.PauseQueue("a", false)
+				r.d.DropSession(2)
+				clear(r.polls[2])
 			}
 		},
 	}
@@ -62,6 +68,10 @@ func TestUrgentJobIsFirstAfterATimeWithoutPolls(t *testing.T) {
 			hold := r.d.HoldJob(urgent.Job)
 			r.ready(urgent)
 			r.d.ReleaseHold(hold)
+		},
+		"hint whose first read fails": func(r *rig, urgent Row) {
+			hint(r, urgent)
+			r.d.Loaded(r.d.BeginMark(), r.d.Wants(r.now).Loads, nil)
 		},
 		"resumed workflow": func(r *rig, urgent Row) {
 			r.d.PauseWorkflow(urgent.Job.Workflow, true)
@@ -106,4 +116,87 @@ func TestUrgentJobIsFirstAfterATimeWithoutPolls(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestPreloadsOfAPausedWorkflowEnd(t *testing.T) {
+	r := newRig(t, Config{})
+	rows := r.rows(1, 4*preloadsPerChange*preloadRows)
+	run := rows[0].Job.Workflow
+	for i := range rows {
+		rows[i].Job.Workflow, rows[i].Job.Node, rows[i].Batch = run, int32(i+2), 0
+	}
+	r.pausedW[run] = true
+	r.d.PauseWorkflow(run, true)
+	r.store(rows...)
+	r.d.Hint([]LanePriority{rows[0].streamID()})
+	loads := 0
+	for range 4 * preloadsPerChange {
+		loads += len(r.serve().Loads)
+	}
+	if loads != preloadsPerChange {
+		t.Errorf("%d loads, want %d", loads, preloadsPerChange)
+	}
+}
+
+func TestHintsDoNotPreloadAFilledWindow(t *testing.T) {
+	r := newRig(t, Config{})
+	rows := r.rows(1, preloadRows)
+	r.store(rows...)
+	for _, want := range []int{1, 0} {
+		r.d.Hint([]LanePriority{rows[0].streamID()})
+		if got := len(r.serve().Loads); got != want {
+			t.Fatalf("%d loads after a hint, want %d", got, want)
+		}
+	}
+}
+
+func TestPreloadsDoNotDelayAWaitingWorker(t *testing.T) {
+	r := newRig(t, Config{})
+	const keys = 3 * maxPreloadsInFlight
+	for i := range keys {
+		row := keyed(r.row(1, 5), fmt.Sprint(i))
+		r.store(row)
+		r.d.Hint([]LanePriority{row.streamID()})
+	}
+	if wake, ok := r.d.NextWake(r.now); !ok || wake != r.now {
+		t.Fatal("the dispatcher does not ask to be woken for its preloads")
+	}
+	mark, preloads := r.d.BeginMark(), r.d.Wants(r.now).Loads
+	if len(preloads) != maxPreloadsInFlight {
+		t.Fatalf("%d preloads are in flight, want %d", len(preloads), maxPreloadsInFlight)
+	}
+	if _, ok := r.d.NextWake(r.now); ok {
+		t.Fatal("the dispatcher asks to be woken although no preload can begin")
+	}
+
+	served := r.row(3, 5)
+	r.wait(1, 1, Queue{Name: "b"})
+	r.store(served)
+	r.d.Hint([]LanePriority{served.streamID()})
+	if loads := r.serve().Loads; len(loads) != 1 {
+		t.Fatalf("%d loads, want only that for the worker", len(loads))
+	}
+	r.wantRows(r.take(1), []Row{served})
+
+	r.d.Loaded(mark, preloads, r.load(preloads))
+	r.serveAll()
+	if got := r.d.Stats().Rows; got != keys {
+		t.Errorf("%d rows are in memory, want %d", got, keys)
+	}
+}
+
+func TestALoadBecomesAPreloadWhenThePollsStop(t *testing.T) {
+	r := newRig(t, Config{})
+	r.ready(r.row(1, 200))
+	r.wait(1, 1)
+	r.serveAll()
+	r.take(1)
+	urgent := r.row(1, 1)
+	urgent.Priority = 1
+	r.store(urgent)
+	r.d.Hint([]LanePriority{urgent.streamID()})
+	r.now += 2 * idleAfterMicros // as while the owner pauses after a failed read
+	r.serveAll()
+	r.wait(1, 1)
+	r.wantRows(r.take(1), []Row{urgent})
 }

@@ -1,0 +1,53 @@
+package dispatch
+
+// A preload is a load of a stream that nobody polls for, as while all workers are busy. A poll is matched at once with
+// the rows in memory, so without preloads it would get a less urgent job than one that is only in the database.
+
+const (
+	preloadRows = 128 // a window with so many rows needs no preload
+	// preloadsPerChange ends the reading of a stream whose rows do not enter the window, such as those of a paused workflow.
+	preloadsPerChange = 4
+	// maxPreloadsInFlight keeps preloads from delaying the loads for which workers are waiting.
+	maxPreloadsInFlight = 64
+)
+
+// loadAfterChange queues the load of a stream whose first rows may have changed, even if nobody polls for it.
+func (d *Dispatcher) loadAfterChange(s *stream) {
+	s.preloadsLeft = preloadsPerChange
+	d.queueLoadIfNeeded(s)
+}
+
+func (d *Dispatcher) needsPreload(s *stream) bool {
+	if s.route.isServed() || s.preloadsLeft == 0 || s.window.len() >= preloadRows {
+		return false
+	}
+	return !s.dropped && !s.load.inFlight && (d.needsRefill(s) || s.needsSearch())
+}
+
+func (d *Dispatcher) canBeginPreload() bool {
+	return d.preloadQueue.len() > 0 && d.preloadsInFlight < maxPreloadsInFlight
+}
+
+// beginPreloads adds to a batch the loads of the streams in preloadQueue.
+func (d *Dispatcher) beginPreloads(loads []Load) []Load {
+	for len(loads) < maxLoadsPerBatch && d.canBeginPreload() {
+		s := d.preloadQueue.pop()
+		s.inPreloadQueue = false
+		if d.needsPreload(s) {
+			load := d.beginLoad(s)
+			load.Limit = min(load.Limit, preloadRows)
+			s.load.isPreload = true
+			d.preloadsInFlight++
+			loads = append(loads, load)
+		}
+	}
+	return loads
+}
+
+// finishPreload counts a preload that has ended. One that has failed is repeated.
+func (d *Dispatcher) finishPreload(s *stream, hasSucceeded bool) {
+	d.preloadsInFlight--
+	if hasSucceeded {
+		s.preloadsLeft--
+	}
+}
