@@ -1,14 +1,14 @@
 package dispatch
 
-// A preload is a load of a stream that nobody polls for, as while all workers are busy. A poll is matched at once with
-// the rows in memory, so without preloads it would get a less urgent job than one that is only in the database.
+// A preload is a load of a stream that is not served, because its workers are busy or its queue is paused. A poll is
+// matched at once with the rows in memory, so without preloads it would get a less urgent job than one in the database.
 
 const (
 	preloadRows = 128 // a window with so many rows needs no preload
-	// preloadsPerChange ends the reading of a stream whose rows do not enter the window, such as those of a paused workflow.
+	// preloadsPerChange ends the reading of a stream whose rows do not enter the window, because they are paused or running.
 	preloadsPerChange = 4
-	// maxPreloadsInFlight keeps preloads from delaying the loads for which workers are waiting.
-	maxPreloadsInFlight = 64
+	// maxPreloadsPerBatch keeps a batch short. Only one is in flight, which leaves a reader for the loads of waiting workers.
+	maxPreloadsPerBatch = 64
 )
 
 // loadAfterChange queues the load of a stream whose first rows may have changed, even if nobody polls for it.
@@ -25,17 +25,22 @@ func (d *Dispatcher) needsPreload(s *stream) bool {
 }
 
 func (d *Dispatcher) canBeginPreload() bool {
-	return d.preloadQueue.len() > 0 && d.preloadsInFlight < maxPreloadsInFlight
+	return d.preloadQueue.len() > 0 && d.preloadsInFlight == 0
 }
 
 // beginPreloads adds to a batch the loads of the streams in preloadQueue.
 func (d *Dispatcher) beginPreloads(loads []Load) []Load {
-	for len(loads) < maxLoadsPerBatch && d.canBeginPreload() {
+	if !d.canBeginPreload() {
+		return loads
+	}
+	for d.preloadQueue.len() > 0 && d.preloadsInFlight < maxPreloadsPerBatch && len(loads) < maxLoadsPerBatch {
 		s := d.preloadQueue.pop()
 		s.inPreloadQueue = false
 		if d.needsPreload(s) {
 			load := d.beginLoad(s)
-			load.Limit = min(load.Limit, preloadRows)
+			if !s.lastLoadWasSearch { // the pages of a search must grow, to get past the running jobs
+				load.Limit = min(load.Limit, preloadRows)
+			}
 			s.load.isPreload = true
 			d.preloadsInFlight++
 			loads = append(loads, load)

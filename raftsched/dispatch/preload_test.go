@@ -69,9 +69,11 @@ func TestUrgentJobIsFirstAfterATimeWithoutPolls(t *testing.T) {
 			r.ready(urgent)
 			r.d.ReleaseHold(hold)
 		},
-		"hint whose first read fails": func(r *rig, urgent Row) {
+		"hint whose first reads fail": func(r *rig, urgent Row) {
 			hint(r, urgent)
-			r.d.Loaded(r.d.BeginMark(), r.d.Wants(r.now).Loads, nil)
+			for range preloadsPerChange {
+				r.d.Loaded(r.d.BeginMark(), r.d.Wants(r.now).Loads, nil)
+			}
 		},
 		"resumed workflow": func(r *rig, urgent Row) {
 			r.d.PauseWorkflow(urgent.Job.Workflow, true)
@@ -150,9 +152,9 @@ func TestHintsDoNotPreloadAFilledWindow(t *testing.T) {
 	}
 }
 
-func TestPreloadsDoNotDelayAWaitingWorker(t *testing.T) {
+func TestOneBatchOfPreloadsIsInFlight(t *testing.T) {
 	r := newRig(t, Config{})
-	const keys = 3 * maxPreloadsInFlight
+	const keys = 3 * maxPreloadsPerBatch
 	for i := range keys {
 		row := keyed(r.row(1, 5), fmt.Sprint(i))
 		r.store(row)
@@ -162,8 +164,8 @@ func TestPreloadsDoNotDelayAWaitingWorker(t *testing.T) {
 		t.Fatal("the dispatcher does not ask to be woken for its preloads")
 	}
 	mark, preloads := r.d.BeginMark(), r.d.Wants(r.now).Loads
-	if len(preloads) != maxPreloadsInFlight {
-		t.Fatalf("%d preloads are in flight, want %d", len(preloads), maxPreloadsInFlight)
+	if len(preloads) != maxPreloadsPerBatch {
+		t.Fatalf("%d preloads are in flight, want %d", len(preloads), maxPreloadsPerBatch)
 	}
 	if _, ok := r.d.NextWake(r.now); ok {
 		t.Fatal("the dispatcher asks to be woken although no preload can begin")
@@ -199,4 +201,22 @@ func TestALoadBecomesAPreloadWhenThePollsStop(t *testing.T) {
 	r.serveAll()
 	r.wait(1, 1)
 	r.wantRows(r.take(1), []Row{urgent})
+}
+
+func TestAPreloadGetsPastRunningJobs(t *testing.T) {
+	r := newRig(t, Config{})
+	running := r.rows(1, 2*preloadsPerChange*preloadRows)
+	r.ready(running...)
+	r.wait(1, len(running))
+	r.serveAll()
+	r.wantRows(r.take(len(running)), running)
+	r.now += 2 * idleAfterMicros
+	lessUrgent, next := r.row(1, 100), r.row(1, 1)
+	lessUrgent.Priority++
+	r.ready(lessUrgent)
+	r.store(next)
+	r.d.Hint([]LanePriority{next.streamID()})
+	r.serveAll()
+	r.wait(1, 1)
+	r.wantRows(r.take(1), []Row{next})
 }

@@ -31,7 +31,7 @@ type stream struct {
 	load              pendingRead // a refill, or a search that is wanted at once
 	lastLoadWasSearch bool        // refills and searches alternate if both are needed
 	sweep             pendingRead // a periodic search
-	preloadsLeft      int
+	preloadsLeft      int         // since the last change of its first rows
 
 	searchWanted bool
 	searchFrom   Cursor

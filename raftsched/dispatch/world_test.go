@@ -262,6 +262,15 @@ func (d *Dispatcher) consistent() error {
 	if err := d.inOrder(); err != nil {
 		return err
 	}
+	preloads := 0
+	for _, s := range d.streamList {
+		if s.load.isPreload {
+			preloads++
+		}
+	}
+	if preloads != d.preloadsInFlight {
+		return fmt.Errorf("%d preloads are in flight, but %d are counted", preloads, d.preloadsInFlight)
+	}
 	rows, ready := 0, 0
 	for i, s := range d.streamList {
 		if s.listIndex != i || d.streams[s.id] != s {
