@@ -211,6 +211,10 @@ func (t *table) ArgsInPayloads(flags int32) bool { return flags&argsElsewhere !=
 func (t *table) insert(n int32, change ...func(*dispatch.Row)) dispatch.Row {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	return t.insertLocked(n, change...)
+}
+
+func (t *table) insertLocked(n int32, change ...func(*dispatch.Row)) dispatch.Row {
 	r := dispatch.Row{Job: job(n), Lane: dispatch.Lane{Route: 1}, Priority: 2, RunAt: dbNow(), MaxAttempts: 10, Batch: -1}
 	for _, c := range change {
 		c(&r)

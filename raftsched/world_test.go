@@ -184,12 +184,15 @@ func pollInBubble(limit, pause time.Duration, holds func() bool) bool {
 	return await.PollEvery(ctx, pause, await.True(holds)) == nil
 }
 
-// submit inserts jobs and hints.
+// submit inserts jobs at once, as a transaction does, and then hints. So no read finds only some of them.
 func (w *world) submit(numbers ...int32) {
-	for _, n := range numbers {
-		r := w.table.insert(n)
-		w.node.Hint([]dispatch.LanePriority{streamOf(&r)})
-	}
+	var row dispatch.Row
+	w.table.set(func() {
+		for _, n := range numbers {
+			row = w.table.insertLocked(n)
+		}
+	})
+	w.node.Hint([]dispatch.LanePriority{streamOf(&row)})
 }
 
 // worker speaks for one worker process.
