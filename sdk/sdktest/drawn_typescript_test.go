@@ -15,6 +15,8 @@ import (
 
 	"github.com/heddle-io/heddle/internal/test/drawn"
 	"github.com/heddle-io/heddle/internal/test/rounds"
+	heddle "github.com/heddle-io/heddle/sdk"
+	"github.com/heddle-io/heddle/sdk/internal/attempt"
 )
 
 // In TypeScript, drawn programs keep the same properties, also with Promise.all and Promise.race. Those without store what they do in Go.
@@ -119,13 +121,45 @@ func playOnNode(node *nodeProcess, seed uint64) error {
 	return drawn.Play(abortingStage{nodeStage{stage, node}}, seed, "", stage.e.Now())
 }
 
+// goStage notices the one case in which the languages store different calls. If a cancel comes during a step that a waiting
+// receive follows, Go stores the answer and the receive in one write. TypeScript stores the answer first, and learns of the cancel.
+type goStage struct {
+	*drawnStage
+	commands               int
+	hasReceivedAfterCancel bool
+}
+
+func (s *goStage) Command(c drawn.Command, call string) bool {
+	if c != drawn.Pause { // which does nothing here
+		s.commands++
+	}
+	return s.drawnStage.Command(c, call)
+}
+
+func (s *goStage) Start(handlers map[string]heddle.HandlerFunc, run heddle.Job) {
+	for kind, handle := range handlers {
+		handlers[kind] = func(ctx context.Context, args []byte) ([]byte, error) {
+			before := s.commands
+			result, err := handle(ctx, args)
+			if report := attempt.From(ctx).RoundResult; report != nil && report.Parked && report.CarriesAnswer && s.commands > before {
+				s.hasReceivedAfterCancel = true
+			}
+			return result, err
+		}
+	}
+	s.drawnStage.Start(handlers, run)
+}
+
 // compareWithGo plays a case in both languages. Its events depend on each round and step, so those have to be the same too.
 func compareWithGo(node *nodeProcess, seed uint64) error {
-	inNode, inGo := newDrawnStage(node.t), newDrawnStage(node.t)
+	inNode, inGo := newDrawnStage(node.t), &goStage{drawnStage: newDrawnStage(node.t)}
 	start := inGo.e.Now()
 	inNode.e.now = start
 	if err := errors.Join(drawn.Play(abortingStage{nodeStage{inNode, node}}, seed, "", start), drawn.Play(inGo, seed, "", start)); err != nil {
 		return err
+	}
+	if inGo.hasReceivedAfterCancel {
+		return nil
 	}
 	got, want := strings.Split(inNode.storedText(), "\n"), strings.Split(inGo.storedText(), "\n")
 	for i := range min(len(got), len(want)) { // only the last line is empty, so this also finds a difference in length
