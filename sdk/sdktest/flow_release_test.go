@@ -68,13 +68,16 @@ func (d *deployment) lines(lines ...string) {
 }
 
 func (d *deployment) step(f *heddle.Flow, name string) error {
-	return heddle.DoStep(f, name, func(context.Context) error {
-		d.done = append(d.done, name)
-		if d.inStep != nil {
-			return d.inStep(name)
-		}
-		return nil
-	})
+	return heddle.DoStep(f, name, func(context.Context) error { return d.perform(name) })
+}
+
+// perform is the body of a step.
+func (d *deployment) perform(name string) error {
+	d.done = append(d.done, name)
+	if d.inStep != nil {
+		return d.inStep(name)
+	}
+	return nil
 }
 
 // diesIn lets the worker die in the next step of that name, after meanwhile has been done.

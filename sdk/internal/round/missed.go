@@ -22,14 +22,12 @@ func (r *Round) missedCall() *Call {
 		return nil
 	}
 	for _, c := range r.calls[r.position.highestReached+1:] {
-		isMarker := c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO
 		_, wasUnreached := slices.BinarySearch(r.state.GetUnreached(), c.GetPlace())
-		if !c.canLieAhead() && !isMarker || r.hasUndoMarker && wasUnreached { // the undoing has begun without such a call
+		if !c.canLieAhead() && !isUndoMarker(c.Call) || r.hasUndoMarker && wasUnreached { // the undoing has begun without such a call
 			continue
 		}
-		beganStuck := c.GetNotes().GetUndoing().GetCodeFailed() // so the function could not read its last answer then either
 		for _, place := range c.GetAfter() {
-			if read := r.calls[place]; (!read.answerRead || read.isUnreadable && !beganStuck) && read.tellsWhatHappened() {
+			if read := r.calls[place]; (!read.answerRead || read.isUnreadable) && read.tellsWhatHappened() {
 				return read
 			}
 		}
@@ -39,6 +37,23 @@ func (r *Round) missedCall() *Call {
 	}
 	if awaited := r.position.unreadAwaited(); awaited != nil && awaited.tellsWhatHappened() && !r.hasUndoMarker {
 		return awaited
+	}
+	return nil
+}
+
+// checkSameCallsAsAtStart returns an error if the function skips a call that it had reached when the compensation started, or reaches
+// one that it had not. Undo functions could then make other calls, which would get each other's stored answers and idempotency keys.
+func (r *Round) checkSameCallsAsAtStart() error {
+	for _, c := range r.calls[:r.position.highestReached+1] {
+		_, wasUnreached := slices.BinarySearch(r.state.GetUnreached(), c.GetPlace())
+		if c.reached != wasUnreached || !c.tellsWhatHappened() {
+			continue
+		}
+		change := "after the call %q, but its code now skips that call"
+		if c.reached {
+			change = "without the call %q, but its code now makes that call"
+		}
+		return fmt.Errorf("the flow started compensation "+change+"; %s", c.GetName(), restoreUntilFinished)
 	}
 	return nil
 }

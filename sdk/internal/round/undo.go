@@ -100,6 +100,9 @@ func (r *Round) mayLackUndo() bool {
 	return missing || storedHere && r.position.hasStoredAhead()
 }
 
+// restoreUntilFinished is the remedy for code that has changed during a compensation.
+const restoreUntilFinished = "restore the old code until the affected flows have finished"
+
 // planUndoing decides which undo functions run, now that the function has ended without success. It returns an
 // error if they are not those that the flow owes, or would not know all that it has done, unless somebody has waived that.
 func (r *Round) planUndoing(end *exit) (*heddlev1.Undoing, error) {
@@ -109,11 +112,12 @@ func (r *Round) planUndoing(end *exit) (*heddlev1.Undoing, error) {
 	var difference error
 	if begun := r.undoMarker.GetNotes().GetUndoing(); begun != nil {
 		if functions := int(begun.GetFunctions()); functions != registered {
-			difference = fmt.Errorf("the flow started compensation with %s, but its code now registers %d; restore the old code until the affected flows have finished", flow.CountOfUndos(begun.GetFunctions()), registered)
+			difference = fmt.Errorf("the flow started compensation with %s, but its code now registers %d; %s", flow.CountOfUndos(begun.GetFunctions()), registered, restoreUntilFinished)
 			registered = min(registered, functions) // additional ones would run first, and find the answers of the others
 		} else if added, _ := r.compareUndos(); len(added) > 0 {
-			difference = errors.New("the flow started compensation, but its code no longer registers the undo functions at the same points; " +
-				"restore the old code until the affected flows have finished")
+			difference = errors.New("the flow started compensation, but its code no longer registers the undo functions at the same points; " + restoreUntilFinished)
+		} else {
+			difference = r.checkSameCallsAsAtStart()
 		}
 	} else if registered < owed {
 		difference = fmt.Errorf("the flow has to run %s, but its code has registered %d %s", flow.CountOfUndos(r.owedUndos.GetCount()), registered, end.whyNoMoreUndos())
@@ -188,6 +192,8 @@ func (r *Round) addUndoMarker(name string, plan *heddlev1.Undoing) {
 			c.markUsed()
 		}
 	}
+	// Later rounds must be able to read the answers that the marker lists.
+	r.answersRead = slices.DeleteFunc(r.answersRead, func(place int32) bool { return r.calls[place].isUnreadable })
 	marker := r.addCall(name, heddlev1.CallType_CALL_TYPE_UNDO)
 	marker.Outcome = heddlev1.Outcome_OUTCOME_SUCCEEDED
 	marker.EndedUs = r.clockUs

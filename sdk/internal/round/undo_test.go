@@ -41,7 +41,8 @@ func TestUndoFunctions(t *testing.T) {
 		},
 		"they have answers of their own": {
 			{code: do(step("a"), undo(do(step("a"), child("u"))), step("b"), giveUp), want: "write; run a; write; run b; write; write; run a; write; start u; park for u"},
-			{after: succeeds("u"), code: do(undo(do(step("a"), child("u"))), step("b"), giveUp), want: "unreached [0]; fail: no"},
+			{after: succeeds("u"), code: do(undo(do(step("a"), child("u"))), step("b"), giveUp), want: `stuck: the flow started compensation after the call "a"...`},
+			{after: waived, want: "fail: no"},
 		},
 		"a flow that has begun to undo cannot succeed": {
 			{code: do(undo(child("u")), giveUp), want: "start u; park for u"},

@@ -171,6 +171,9 @@ func (r *Round) write() *exit {
 	if err != nil {
 		return &exit{kind: exitStuck, err: err}
 	}
+	if slices.ContainsFunc(out.GetCalls(), isUndoMarker) { // later rounds need the list, even if this one is lost before its report
+		out.Unreached = r.changedUnreached()
+	}
 	held := r.addHeldAnswer(out)
 	end := r.send(out)
 	mayBeForTheRest := end != nil && (end.kind == exitFailed || slices.ContainsFunc(out.GetCalls(), receivesMessage))
@@ -181,6 +184,8 @@ func (r *Round) write() *exit {
 }
 
 func receivesMessage(c *heddlev1.Call) bool { return c.GetMessage() != 0 }
+
+func isUndoMarker(c *heddlev1.Call) bool { return c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO }
 
 // send is the second half of write.
 func (r *Round) send(out *heddlev1.Round) *exit {
@@ -284,22 +289,33 @@ func (r *Round) attachPending(end *exit) *exit {
 	if r.locks.isRenewing {
 		return end
 	}
+	end.round.Unreached = r.changedUnreached()
+	if places := end.round.Unreached.GetPlaces(); len(places) > 0 && r.attempt.BaseLogger != nil {
+		var names []string
+		for _, place := range places[:min(len(places), 20)] {
+			names = append(names, r.calls[place].GetName())
+		}
+		r.attempt.Logger().Warn("the replay did not reach some of the flow's stored calls; a release may have removed, renamed or moved them", "calls", names)
+	}
+	return end
+}
+
+// changedUnreached returns the places of the stored calls that the round has not reached. It returns nil if the stored list is to stay.
+func (r *Round) changedUnreached() *heddlev1.Places {
+	if r.state.GetWaived() && slices.ContainsFunc(r.state.GetCalls(), isUndoMarker) && r.checkSameCallsAsAtStart() != nil {
+		return nil // the last round has to find the difference too, and report it
+	}
 	var places []int32
-	var names []string
 	for _, c := range r.calls {
 		if len(places) == r.unreachedCalls {
 			break
 		}
 		if !c.reached && !c.isSince() { // a release may remove the line of a Since
 			places = append(places, c.GetPlace())
-			names = append(names, c.GetName())
 		}
 	}
-	if !slices.Equal(places, r.state.GetUnreached()) {
-		end.round.Unreached = &heddlev1.Places{Places: places}
-		if len(names) > 0 && r.attempt.BaseLogger != nil {
-			r.attempt.Logger().Warn("the replay did not reach some of the flow's stored calls; a release may have removed, renamed or moved them", "calls", names[:min(len(names), 20)])
-		}
+	if slices.Equal(places, r.state.GetUnreached()) {
+		return nil
 	}
-	return end
+	return &heddlev1.Places{Places: places}
 }

@@ -30,14 +30,25 @@ function findMissedCall({ calls, position, state, undoMarker }: Ledger): Call | 
   const undoingBeganWithout = new Set(undoMarker ? state.unreached : []);
   for (const call of calls.slice(position.highestReached + 1)) {
     if ((!call.canLieAhead && call !== undoMarker) || undoingBeganWithout.has(call.place)) continue;
-    const beganStuck = call.notes.undoing?.codeFailed; // So the function could not read its last answer then either.
-    const isUnseen = (read: Call) => !read.answerRead || (read.isUnreadable && !beganStuck);
+    const isUnseen = (read: Call) => !read.answerRead || read.isUnreadable;
     const unread = call.data.after.map((place) => calls[place]).find((read) => read && isUnseen(read) && tellsWhatHappened(read));
     if (unread) return unread;
     if (tellsWhatHappened(call)) return call;
   }
   const awaited = position.firstAwaited;
   return awaited && tellsWhatHappened(awaited) && !undoMarker ? awaited : undefined;
+}
+
+/**
+ * Describes a call that the function skips although it had reached it when the compensation started, or the reverse. Undo functions
+ * could then make other calls, which would get each other's stored answers and idempotency keys.
+ */
+export function describeChangeSinceStart({ calls, position, state }: Ledger): string | undefined {
+  const unreached = new Set(state.unreached);
+  const changed = calls.slice(0, position.highestReached + 1).find((call) => call.reached === unreached.has(call.place) && tellsWhatHappened(call));
+  if (!changed) return undefined;
+  if (changed.reached) return `without the call ${quote(changed.name)}, but its code now makes that call`;
+  return `after the call ${quote(changed.name)}, but its code now skips that call`;
 }
 
 /** An undo function may have to know of work, and of a wait that has got its answer. */

@@ -8,7 +8,7 @@ import { isSince } from "./branches-taken.js";
 import type { Call } from "./call.js";
 import { type Exit, stuck } from "./exit.js";
 import type { Ledger } from "./ledger.js";
-import { describeMissedCall } from "./missed.js";
+import { describeChangeSinceStart, describeMissedCall } from "./missed.js";
 import { counted, quote } from "./text.js";
 
 const noUndos = create(UndosSchema);
@@ -146,7 +146,8 @@ export class Undos {
       return `${begun} with ${counted(functions, "undo function")}, but its code now registers ${this.count}; ${advice}`;
     }
     if (this.#newPositions().length > 0) return `${begun}, but its code no longer registers the undo functions at the same points; ${advice}`;
-    return undefined;
+    const change = describeChangeSinceStart(this.round);
+    return change && `${begun} ${change}; ${advice}`;
   }
 
   #differenceFromOwed(end: Exit): string | undefined {
@@ -170,6 +171,8 @@ export class Undos {
     for (const call of this.round.calls) {
       if (call.isUnsuccessful && !call.data.used) call.markUsed(); // A retry must not continue work that is being undone.
     }
+    // Later rounds must be able to read the answers that the marker lists.
+    this.round.answersRead = this.round.answersRead.filter((place) => !this.round.calls[place]?.isUnreadable);
     const marker = this.round.addCall(name, CallType.UNDO);
     marker.succeed(this.round.clockUs);
     marker.editNotes({ undoing });

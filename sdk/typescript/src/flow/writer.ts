@@ -7,6 +7,7 @@ import {
   AwaitedSchema,
   type CallNodes,
   CallNodesSchema,
+  CallType,
   PlacesSchema,
   type Reply,
   RoundSchema,
@@ -20,6 +21,7 @@ import { isSince } from "./branches-taken.js";
 import type { Call } from "./call.js";
 import { ExitSignal, interrupted, stuck, type Wakers } from "./exit.js";
 import type { Ledger } from "./ledger.js";
+import { describeChangeSinceStart } from "./missed.js";
 import type { Undos } from "./undos.js";
 
 /** A write is closed once it has about this many bytes. */
@@ -210,7 +212,8 @@ export class Writer {
     this.#addHeldAnswer(write);
     this.#held = undefined;
     await this.#complete(write);
-    this.#addUnreached(write);
+    write.unreached = this.#changedUnreached();
+    this.#warnOfUnreached(write.unreached?.places ?? []);
     write.awaited = wakers && awaitedOf(wakers);
     return write;
   }
@@ -227,6 +230,8 @@ export class Writer {
       replies: this.#replies.splice(0),
       abandoned: this.#abandoned.splice(0),
       undos: this.round.undos.takeChange(),
+      // Once the compensation has started, later rounds need the list, even if this one is lost before its report.
+      unreached: calls.some(isUndoMarker) ? this.#changedUnreached() : undefined,
     };
   }
 
@@ -291,17 +296,27 @@ export class Writer {
     }
   }
 
-  #addUnreached(write: Write): void {
-    const { calls, state, host } = this.round;
+  /** Returns the places of the stored calls that the round has not reached, or undefined if the stored list is to stay. */
+  #changedUnreached(): Write["unreached"] {
+    const { calls, state } = this.round;
+    // The last round has to find the difference too, and report it.
+    if (state.waived && state.calls.some(isUndoMarker) && describeChangeSinceStart(this.round)) return undefined;
     const unreached = calls.filter((call) => !call.reached && !isSince(call)); // A release may remove the line of a since.
     const places = unreached.map((call) => call.place);
-    if (places.join() === state.unreached.join()) return;
-    write.unreached = create(PlacesSchema, { places });
-    if (unreached.length === 0) return;
+    return places.join() === state.unreached.join() ? undefined : create(PlacesSchema, { places });
+  }
+
+  #warnOfUnreached(places: number[]): void {
+    if (places.length === 0) return;
+    const { calls, host } = this.round;
     host.context.log.warn("the replay did not reach some of the flow's stored calls; a release may have removed, renamed or moved them", {
-      calls: unreached.slice(0, 20).map((call) => call.name),
+      calls: places.slice(0, 20).map((place) => calls[place]?.name),
     });
   }
+}
+
+function isUndoMarker({ type }: { type: CallType }): boolean {
+  return type === CallType.UNDO;
 }
 
 function isEmpty(write: Write): boolean {

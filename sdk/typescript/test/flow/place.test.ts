@@ -27,6 +27,30 @@ test("an undo function waits until the function has seen the shipment", async (t
   assert.deepEqual(echoed, ["pay", "ship"]);
 });
 
+test("a flow that is compensating is stuck if its code skips a stored call", async (t) => {
+  const { echoed, start, deploy, untilStored, untilStuck } = await stage(t);
+  const sell = (ships: boolean) => async (f: Flow) => {
+    let hasShipped = false;
+    f.undo(async () => {
+      await Withdraw.receive(f);
+      await f.step("refund", () => echoed.push("fee"));
+    });
+    f.undo(() => (hasShipped ? undefined : f.step("refund", () => echoed.push("price"))));
+    if (ships) hasShipped = (await f.step("ship", () => echoed.push("ship"))) > 0;
+    await Arrived.receive(f);
+  };
+  const run = await start(sell(true));
+  await untilStored(run, "arrived");
+  await run.cancel();
+  await untilStored(run, "withdraw");
+  deploy(sell(false));
+  await Withdraw.post(run);
+  assert.match(await untilStuck(run), /started compensation after the call "ship", but its code now skips that call/);
+  deploy(sell(true));
+  assert.equal(await run.wait(), "cancelled");
+  assert.deepEqual(echoed, ["ship", "fee"]);
+});
+
 test("a signal that a release adds wakes the flow, and the preview names the wait", async (t) => {
   const { start, deploy, untilStored, client, Main, queue } = await stage(t);
   const run = await start((f) => f.first("news", { arrived: Arrived }));
