@@ -54,7 +54,7 @@ func (r *Remains) Verdict() Verdict {
 	case !r.ByFunction && hasUndos:
 		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "it was cancelled with force before its undo functions finished", true}
 	case r.Undoing.GetWaived(), start.GetNotes().GetUndoing().GetWaived():
-		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "someone dismissed the stuck flow, which let it finish without the undo functions that its code no longer registers", true}
+		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "someone dismissed the stuck flow, which let it finish although its undo functions or its calls had changed", true}
 	case r.ByFunction && r.Undoing == nil && start == nil && r.Undos > 0:
 		return Verdict{heddlev1.Mark_MARK_UNDO_SKIPPED, "a worker with an older SDK finished the flow without running its undo functions", true}
 	}

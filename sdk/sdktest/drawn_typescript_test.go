@@ -125,13 +125,13 @@ func playOnNode(node *nodeProcess, seed uint64) error {
 // receive follows, Go stores the answer and the receive in one write. TypeScript stores the answer first, and learns of the cancel.
 type goStage struct {
 	*drawnStage
-	commands               int
+	cancels                int
 	hasReceivedAfterCancel bool
 }
 
 func (s *goStage) Command(c drawn.Command, call string) bool {
-	if c != drawn.Pause { // which does nothing here
-		s.commands++
+	if c == drawn.Cancel || c == drawn.CancelMany || c == drawn.Force {
+		s.cancels++
 	}
 	return s.drawnStage.Command(c, call)
 }
@@ -139,9 +139,9 @@ func (s *goStage) Command(c drawn.Command, call string) bool {
 func (s *goStage) Start(handlers map[string]heddle.HandlerFunc, run heddle.Job) {
 	for kind, handle := range handlers {
 		handlers[kind] = func(ctx context.Context, args []byte) ([]byte, error) {
-			before := s.commands
+			before := s.cancels
 			result, err := handle(ctx, args)
-			if report := attempt.From(ctx).RoundResult; report != nil && report.Parked && report.CarriesAnswer && s.commands > before {
+			if report := attempt.From(ctx).RoundResult; report != nil && report.Parked && report.CarriesAnswer && s.cancels > before {
 				s.hasReceivedAfterCancel = true
 			}
 			return result, err

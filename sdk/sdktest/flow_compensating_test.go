@@ -103,6 +103,28 @@ func TestCodeChangesDuringCompensation(t *testing.T) {
 			d.Advance(time.Hour)
 			d.hasEnded(heddle.Cancelled, heddle.MarkUnsure, "price fee")
 		},
+		"the marker of an old history may list a result that was unreadable before": func(d *deployment) {
+			d.StoreOldHistories(true)
+			d.sale(func(f *heddle.Flow) bool {
+				shipsWithResult[int](f)
+				panic("broken")
+			})
+			d.cancel() // 0.10.0 stores the same marker with the next code
+			d.sale(shipsWithResult[string])
+			d.Advance(time.Hour)
+			d.hasEnded(heddle.Cancelled, heddle.MarkUnsure, "price fee")
+		},
+		"an old history with a late call stops before a stored call, and is rolled back": func(d *deployment) {
+			d.StoreOldHistories(true)
+			d.lines("undo refund", "pay", "wait", "wait")
+			d.lines("audit", "undo refund", "pay", "wait", "wait")
+			d.Advance(time.Hour)
+			d.diesIn("refund", func() { d.lines("audit", "undo refund", "check") })
+			d.cancel()
+			d.isStuck(`started compensation after the call "pay"`, "pay audit refund")
+			d.lines("audit", "undo refund", "pay", "wait", "wait")
+			d.hasEnded(heddle.Cancelled, heddle.MarkUndone, "pay audit refund refund")
+		},
 	} {
 		t.Run(name, func(t *testing.T) { play(newDeployment(t)) })
 	}

@@ -37,7 +37,8 @@ const (
 	NoResponse = ReservedPrefix + "no_response"
 	// Denied means that the creator of a wait is not allowed to read the run that it waits for.
 	Denied = ReservedPrefix + "denied"
-	// UndosChanged means that a flow is stuck because its code no longer registers the undo functions that it has to run.
+	// UndosChanged means that a flow is stuck because its code no longer registers the undo functions that it has to run,
+	// or its calls have changed during compensation.
 	UndosChanged = ReservedPrefix + "undos_changed"
 	// CallNotReached means that a flow cannot start its compensation, because the replay stopped before a stored call.
 	CallNotReached = ReservedPrefix + "call_not_reached"

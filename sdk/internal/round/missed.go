@@ -26,8 +26,10 @@ func (r *Round) missedCall() *Call {
 		if !c.canLieAhead() && !isUndoMarker(c.Call) || r.hasUndoMarker && wasUnreached { // the undoing has begun without such a call
 			continue
 		}
+		// If compensation starts in a stuck flow, the marker of an SDK up to 0.10.0 also lists an answer that could not be decoded.
+		mayListUnreadable := c.GetNotes().GetUndoing().GetCodeFailed() && !c.IsStrict()
 		for _, place := range c.GetAfter() {
-			if read := r.calls[place]; (!read.answerRead || read.isUnreadable) && read.tellsWhatHappened() {
+			if read := r.calls[place]; (!read.answerRead || read.isUnreadable && !mayListUnreadable) && read.tellsWhatHappened() {
 				return read
 			}
 		}
@@ -44,7 +46,7 @@ func (r *Round) missedCall() *Call {
 // checkSameCallsAsAtStart returns an error if the function skips a call that it had reached when the compensation started, or reaches
 // one that it had not. Undo functions could then make other calls, which would get each other's stored answers and idempotency keys.
 func (r *Round) checkSameCallsAsAtStart() error {
-	for _, c := range r.calls[:r.position.highestReached+1] {
+	for _, c := range r.calls {
 		_, wasUnreached := slices.BinarySearch(r.state.GetUnreached(), c.GetPlace())
 		if c.reached != wasUnreached || !c.tellsWhatHappened() {
 			continue

@@ -109,6 +109,7 @@ func (r *Round) planUndoing(end *exit) (*heddlev1.Undoing, error) {
 	registered := len(r.undos)
 	owed := int(r.owedUndos.GetCount())
 	plan := &heddlev1.Undoing{CodeFailed: end.kind == exitStuck, Moved: r.mayLackUndo()}
+	missed := r.checkNoCallIsMissed(end)
 	var difference error
 	if begun := r.undoMarker.GetNotes().GetUndoing(); begun != nil {
 		if functions := int(begun.GetFunctions()); functions != registered {
@@ -116,7 +117,7 @@ func (r *Round) planUndoing(end *exit) (*heddlev1.Undoing, error) {
 			registered = min(registered, functions) // additional ones would run first, and find the answers of the others
 		} else if added, _ := r.compareUndos(); len(added) > 0 {
 			difference = errors.New("the flow started compensation, but its code no longer registers the undo functions at the same points; " + restoreUntilFinished)
-		} else {
+		} else if missed == nil { // the error for a missed call is more specific
 			difference = r.checkSameCallsAsAtStart()
 		}
 	} else if registered < owed {
@@ -125,7 +126,6 @@ func (r *Round) planUndoing(end *exit) (*heddlev1.Undoing, error) {
 	if difference != nil && !r.state.GetWaived() {
 		return nil, errcode.Attach(errcode.UndosChanged, fmt.Errorf("%w%s%s", difference, errtext.Waive, end.errorSuffix()))
 	}
-	missed := r.checkNoCallIsMissed(end)
 	if missed != nil && !r.state.GetWaived() {
 		return nil, missed
 	}

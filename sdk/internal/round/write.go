@@ -303,7 +303,7 @@ func (r *Round) attachPending(end *exit) *exit {
 // changedUnreached returns the places of the stored calls that the round has not reached. It returns nil if the stored list is to stay.
 func (r *Round) changedUnreached() *heddlev1.Places {
 	if r.state.GetWaived() && slices.ContainsFunc(r.state.GetCalls(), isUndoMarker) && r.checkSameCallsAsAtStart() != nil {
-		return nil // the last round has to find the difference too, and report it
+		return nil // the final round has to find the difference too, and report it
 	}
 	var places []int32
 	for _, c := range r.calls {

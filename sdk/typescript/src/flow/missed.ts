@@ -24,13 +24,16 @@ function describeEnd(end: Exit): [action: string, advice: string] {
 }
 
 /** Returns a stored step, child or ended wait that the function has ended before. */
-function findMissedCall({ calls, position, state, undoMarker }: Ledger): Call | undefined {
+function findMissedCall(round: Ledger): Call | undefined {
+  const { calls, position, state, undoMarker } = round;
   // After a late call, one that the release has removed may lie ahead for ever.
   if (calls.some((call) => call.notes.late)) return undefined;
   const undoingBeganWithout = new Set(undoMarker ? state.unreached : []);
   for (const call of calls.slice(position.highestReached + 1)) {
     if ((!call.canLieAhead && call !== undoMarker) || undoingBeganWithout.has(call.place)) continue;
-    const isUnseen = (read: Call) => !read.answerRead || read.isUnreadable;
+    // If compensation starts in a stuck flow, the marker of an SDK up to 0.10.0 also lists an answer that could not be decoded.
+    const mayListUnreadable = call.notes.undoing?.codeFailed && !round.isStrictCall(call);
+    const isUnseen = (read: Call) => !read.answerRead || (read.isUnreadable && !mayListUnreadable);
     const unread = call.data.after.map((place) => calls[place]).find((read) => read && isUnseen(read) && tellsWhatHappened(read));
     if (unread) return unread;
     if (tellsWhatHappened(call)) return call;
@@ -43,9 +46,9 @@ function findMissedCall({ calls, position, state, undoMarker }: Ledger): Call | 
  * Describes a call that the function skips although it had reached it when the compensation started, or the reverse. Undo functions
  * could then make other calls, which would get each other's stored answers and idempotency keys.
  */
-export function describeChangeSinceStart({ calls, position, state }: Ledger): string | undefined {
+export function describeChangeSinceStart({ calls, state }: Ledger): string | undefined {
   const unreached = new Set(state.unreached);
-  const changed = calls.slice(0, position.highestReached + 1).find((call) => call.reached === unreached.has(call.place) && tellsWhatHappened(call));
+  const changed = calls.find((call) => call.reached === unreached.has(call.place) && tellsWhatHappened(call));
   if (!changed) return undefined;
   if (changed.reached) return `without the call ${quote(changed.name)}, but its code now makes that call`;
   return `after the call ${quote(changed.name)}, but its code now skips that call`;

@@ -128,8 +128,8 @@ export class Undos {
    */
   plan(end: Exit): Undoing {
     const begun = this.round.undoMarker?.notes.undoing;
-    const difference = begun ? this.#differenceFromBegun(begun) : this.#differenceFromOwed(end);
     const missed = this.count > 0 ? describeMissedCall(this.round, end) : undefined;
+    const difference = begun ? this.#differenceFromBegun(begun, missed !== undefined) : this.#differenceFromOwed(end);
     const error = "error" in end ? `; the error is: ${messageOf(end.error)}` : "";
     if (difference && !this.round.state.waived) throw stuck(difference + waive + error, "heddle.undos_changed");
     if (missed && !this.round.state.waived) throw stuck(missed + waive + undoAnyway + error, "heddle.call_not_reached");
@@ -139,13 +139,14 @@ export class Undos {
     return create(UndoingSchema, { functions, codeFailed: end.type === "stuck", moved, waived: difference !== undefined });
   }
 
-  #differenceFromBegun({ functions }: Undoing): string | undefined {
+  #differenceFromBegun({ functions }: Undoing, hasMissedCall: boolean): string | undefined {
     const begun = "the flow started compensation";
     const advice = "restore the old code until the affected flows have finished";
     if (functions !== this.count) {
       return `${begun} with ${counted(functions, "undo function")}, but its code now registers ${this.count}; ${advice}`;
     }
     if (this.#newPositions().length > 0) return `${begun}, but its code no longer registers the undo functions at the same points; ${advice}`;
+    if (hasMissedCall) return undefined; // The error for a missed call is more specific.
     const change = describeChangeSinceStart(this.round);
     return change && `${begun} ${change}; ${advice}`;
   }

@@ -299,7 +299,7 @@ export class Writer {
   /** Returns the places of the stored calls that the round has not reached, or undefined if the stored list is to stay. */
   #changedUnreached(): Write["unreached"] {
     const { calls, state } = this.round;
-    // The last round has to find the difference too, and report it.
+    // The final round has to find the difference too, and report it.
     if (state.waived && state.calls.some(isUndoMarker) && describeChangeSinceStart(this.round)) return undefined;
     const unreached = calls.filter((call) => !call.reached && !isSince(call)); // A release may remove the line of a since.
     const places = unreached.map((call) => call.place);
