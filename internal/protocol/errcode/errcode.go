@@ -40,7 +40,7 @@ const (
 	// UndosChanged means that a flow is stuck because its code no longer registers the undo functions that it has to run,
 	// or its calls have changed during compensation.
 	UndosChanged = ReservedPrefix + "undos_changed"
-	// CallNotReached means that a flow cannot start its compensation, because the replay stopped before a stored call.
+	// CallNotReached means that a flow cannot start or continue its compensation, because the replay stopped before a stored call.
 	CallNotReached = ReservedPrefix + "call_not_reached"
 	// SinceMissing is what SDKs up to 0.10.0 have stored if a flow's code lacked a Since and a call that followed it.
 	SinceMissing = ReservedPrefix + "since_missing"
