@@ -40,9 +40,9 @@ func TestUndoFunctions(t *testing.T) {
 			{after: waived, want: "park for u"},
 		},
 		"they have answers of their own": {
-			{code: do(step("a"), undo(do(step("a"), child("u"))), step("b"), giveUp), want: "write; run a; write; run b; write; write; run a; write; start u; park for u"},
-			{after: succeeds("u"), code: do(undo(do(step("a"), child("u"))), step("b"), giveUp), want: `stuck: the flow started compensation after the call "a"...`},
-			{after: waived, want: "fail: no"},
+			{code: do(step("a"), undo(do(child("u"), step("a"))), step("b"), giveUp), want: "write; run a; write; run b; write; start u; park for u"},
+			{after: succeeds("u"), code: do(undo(do(child("u"), step("a"))), step("b"), giveUp), want: `stuck: the flow started compensation after the call "a"...`},
+			{after: waived, want: "run a; write; fail: no"},
 		},
 		"a flow that has begun to undo cannot succeed": {
 			{code: do(undo(child("u")), giveUp), want: "start u; park for u"},
