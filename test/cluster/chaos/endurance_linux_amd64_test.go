@@ -270,6 +270,11 @@ func (e *endurance) passDays(lasting time.Duration) (samples []sample) {
 		}
 		return killLeader
 	}
+	// After a crash, Postgres cannot find the free pages of an index until the next vacuum, and adds new ones. So each crash
+	// enlarges the tables a little. Crashes come only in the first third, or the samples would show that as a leak.
+	sparePostgresToo := func() []string {
+		return slices.DeleteFunc(slices.Clone(spareVeteran()), func(name string) bool { return name == "kill -9 Postgres" })
+	}
 	for move := 1; move <= moves; move++ {
 		quietFrom := time.Now().Add(step * 2 / 3)
 		e.moveClocks()
@@ -277,7 +282,11 @@ func (e *endurance) passDays(lasting time.Duration) (samples []sample) {
 		if move >= movesUntilRetention {
 			e.runRetention()
 		}
-		e.hurtFor(time.Until(quietFrom), spareVeteran)
+		faults := spareVeteran
+		if move > moves/3 {
+			faults = sparePostgresToo
+		}
+		e.hurtFor(time.Until(quietFrom), faults)
 		if move < movesUntilRetention {
 			e.check(e.linger(e.t.Context(), step/3))
 			continue
