@@ -23,7 +23,7 @@ func (r *Round) missedCall() *Call {
 	}
 	for _, c := range r.calls[r.position.highestReached+1:] {
 		_, wasUnreached := slices.BinarySearch(r.state.GetUnreached(), c.GetPlace())
-		if !c.canLieAhead() && !isUndoMarker(c.Call) || r.hasUndoMarker && wasUnreached { // the undoing has begun without such a call
+		if !c.canLieAhead() && !flow.BeginsUndoing(c.Call) || r.hasUndoMarker && wasUnreached { // ignore calls that were already unreached when compensation started
 			continue
 		}
 		// If compensation starts in a stuck flow, the marker of an SDK up to 0.10.0 also lists an answer that could not be decoded.

@@ -171,7 +171,7 @@ func (r *Round) write() *exit {
 	if err != nil {
 		return &exit{kind: exitStuck, err: err}
 	}
-	if slices.ContainsFunc(out.GetCalls(), isUndoMarker) { // later rounds need the list, even if this one is lost before its report
+	if slices.ContainsFunc(out.GetCalls(), flow.BeginsUndoing) { // later rounds need the list, even if this one is lost before its report
 		out.Unreached = r.changedUnreached()
 	}
 	held := r.addHeldAnswer(out)
@@ -184,8 +184,6 @@ func (r *Round) write() *exit {
 }
 
 func receivesMessage(c *heddlev1.Call) bool { return c.GetMessage() != 0 }
-
-func isUndoMarker(c *heddlev1.Call) bool { return c.GetType() == heddlev1.CallType_CALL_TYPE_UNDO }
 
 // send is the second half of write.
 func (r *Round) send(out *heddlev1.Round) *exit {
@@ -302,7 +300,7 @@ func (r *Round) attachPending(end *exit) *exit {
 
 // changedUnreached returns the places of the stored calls that the round has not reached. It returns nil if the stored list is to stay.
 func (r *Round) changedUnreached() *heddlev1.Places {
-	if r.state.GetWaived() && slices.ContainsFunc(r.state.GetCalls(), isUndoMarker) && r.checkSameCallsAsAtStart() != nil {
+	if r.state.GetWaived() && slices.ContainsFunc(r.state.GetCalls(), flow.BeginsUndoing) && r.checkSameCallsAsAtStart() != nil {
 		return nil // the final round has to find the difference too, and report it
 	}
 	var places []int32
