@@ -3,6 +3,7 @@ package store
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -103,6 +104,32 @@ func TestARetryMustNameTheJobsThatWouldRunFirst(t *testing.T) {
 		}
 		if strings.Join(missing, " ") != c.missing || (err != nil) != (c.missing != "") {
 			t.Errorf("%s | %s: the retry lacks %q, want %q: %v", c.graph, c.events, missing, c.missing, err)
+		}
+	}
+}
+
+// A retry conflicts with a failure branch even if it resets no job that has failed or was cancelled.
+func TestARetryOfSkippedWorkMustNameItsBranch(t *testing.T) {
+	t.Parallel()
+	s := openStore(t)
+	reign := newReign(t, s)
+	for _, c := range []struct{ name, graph, events, target string }{
+		{"an obsolete job", "s r<s:f u<r:f", "s- r- u+ r:wf s+", "r"},
+		{"an obsolete batch", "s R(a b)<s:f u<R:f", "s- a+ b- u+ r:wf s+", "R"},
+		{"a member of an obsolete batch", "s R(a b)<s:f u<b:f", "s- a+ b- u+ r:wf s+", "b"},
+		{"a wait in an obsolete chain", "s r<s:f z?<r v<z u<v:k", "s- r+ r:s s+ u+", "z"},
+		{"a cancelled batch whose jobs have succeeded", "B(a) v<B u<B:c", "a> c:B a+ u+", "B"},
+	} {
+		r := playDescribed(t, s, reign, c.graph, c.events)
+		retry := model.Retry{Nodes: []dag.ID{r.ids[c.target]}}
+		_, _, err := s.Retry(t.Context(), reign, r.id, retry, nil)
+		if refusal, isRefused := errors.AsType[*conflict.Error](err); !isRefused || !slices.Equal(refusal.Missing.List(), []string{"u"}) {
+			t.Errorf("%s: the retry is not refused because of u: %v", c.name, err)
+			continue
+		}
+		retry.Despite.Names = []string{"u"}
+		if _, _, err := s.Retry(t.Context(), reign, r.id, retry, nil); err != nil {
+			t.Errorf("%s: the retry despite u: %v", c.name, err)
 		}
 	}
 }

@@ -35,8 +35,7 @@ func (c *checker) checkFailureBranches() {
 		despite = append(despite, m.despite...)
 	}
 	reruns := slices.ContainsFunc(repairs, func(m move) bool { return m.action == actRerun })
-	repeatsFailure := slices.ContainsFunc(c.nodes, func(n *node) bool { return !n.isBatch() && n.before.needsRepair() && n.losesFailure() })
-	isRepair := len(repairs) > 0 && !reruns && repeatsFailure
+	isRepair := len(repairs) > 0 && !reruns
 	if isRepair {
 		onlyDismisses := !slices.ContainsFunc(repairs, func(m move) bool { return m.action != actDismiss })
 		c.checkAcceptedRepair(despite, onlyDismisses)

@@ -167,6 +167,11 @@ var twiceSafetyCases = []twiceCase{
 		"ok, succeeded | ship#1/3 refund#1/3 ship#2/4"},
 	{"a resolved refund counts as done", operated(failedRefund, retriesAfter(func(r staged) { r.giveUp("refund") }, despite(), includeOmitted)),
 		"refused, ok, succeeded | ship#1/3 refund#1/3 ship#2/4"},
+	{"the retry of an obsolete job needs the names of the work after its failure", operated(func(wf *heddle.Workflow, a *actor) {
+		refund := wf.Add(a.job("refund", thrice, "final", "ok")).After(wf.Add(a.job("ship", thrice, "final", "ok")).On(heddle.Failed))
+		wf.Add(a.job("voucher", thrice)).After(refund.On(heddle.Failed))
+	}, retriesAfter(nil, despite("voucher", "refund"), heddle.RetryOptions{Path: "refund"}, heddle.RetryOptions{Path: "refund", Despite: []string{"voucher"}})),
+		"ok, refused, ok, succeeded | ship#1/3 refund#1/3 voucher#1/3 ship#2/4 refund#2/4"},
 	{"the calls of a flow after its batch has failed need their names", single(func(f *heddle.Flow, a *actor, n int) (int, error) {
 		_, _ = sendEmails(f, a, heddle.Count(0), "ok") // the apology handles the failure
 		return n, a.step(f, "apologize")

@@ -248,14 +248,24 @@ func (r *Repair) describeGroup(first Job, size int) (text string, err error) {
 // RepeatsWork reports whether a retry repeats more than the undo functions of flows. Otherwise, it cannot conflict with
 // a failure branch. before returns a changed node, or one around it, as it was before the retry.
 func RepeatsWork(decision *dag.Decision, before func(dag.ID) dag.Node, onlyUndoes func(dag.ID) bool) bool {
-	return slices.ContainsFunc(decision.Changes, func(change dag.Change) bool {
+	reopensForUndo := map[dag.ID]bool{} // the flows that only undo, and the nodes around them
+	for _, change := range decision.Changes {
+		if onlyUndoes(change.Node.ID) {
+			reopensForUndo[dag.Root] = true
+			for id := change.Node.ID; id > dag.Root; id = before(id).Batch {
+				reopensForUndo[id] = true
+			}
+		}
+	}
+	return len(reopensForUndo) == 0 || slices.ContainsFunc(decision.Changes, func(change dag.Change) bool {
 		for id := change.Node.ID; id > dag.Root; id = before(id).Batch {
 			if onlyUndoes(id) {
 				return false
 			}
 		}
 		was := before(change.Node.ID)
-		isRetried := change.Reset && !was.IsBatch && was.Outcome&(dag.Failed|dag.Cancelled) != 0
-		return isRetried || change.RetriesLater || change.Node.RetryOwed && !was.RetryOwed
+		isRetried := was.Outcome&(dag.Failed|dag.Cancelled) != 0 && (!was.IsBatch || !reopensForUndo[change.Node.ID])
+		isRevived := was.Outcome == dag.Skipped && change.Node.State == dag.Released && !change.Node.AwaitsUpstream
+		return change.Reset && (isRetried || isRevived) || change.RetriesLater || change.Node.RetryOwed && !was.RetryOwed
 	})
 }
