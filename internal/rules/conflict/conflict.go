@@ -245,27 +245,26 @@ func (r *Repair) describeGroup(first Job, size int) (text string, err error) {
 	return text, err
 }
 
-// RepeatsWork reports whether a retry repeats more than the undo functions of flows. Otherwise, it cannot conflict with
-// a failure branch. before returns a changed node, or one around it, as it was before the retry.
+// RepeatsWork is false only if a retry continues the undo functions of flows, and lets nothing else run. Such a retry does
+// not conflict with a failure branch. before returns a changed node, or one around it, as it was before the retry.
 func RepeatsWork(decision *dag.Decision, before func(dag.ID) dag.Node, onlyUndoes func(dag.ID) bool) bool {
-	reopensForUndo := map[dag.ID]bool{} // the flows that only undo, and the nodes around them
-	for _, change := range decision.Changes {
-		if onlyUndoes(change.Node.ID) {
-			reopensForUndo[dag.Root] = true
-			for id := change.Node.ID; id > dag.Root; id = before(id).Batch {
-				reopensForUndo[id] = true
-			}
-		}
-	}
-	return len(reopensForUndo) == 0 || slices.ContainsFunc(decision.Changes, func(change dag.Change) bool {
+	isUndo := func(change dag.Change) bool {
 		for id := change.Node.ID; id > dag.Root; id = before(id).Batch {
 			if onlyUndoes(id) {
-				return false
+				return true
 			}
 		}
-		was := before(change.Node.ID)
-		isRetried := was.Outcome&(dag.Failed|dag.Cancelled) != 0 && (!was.IsBatch || !reopensForUndo[change.Node.ID])
-		isRevived := was.Outcome == dag.Skipped && change.Node.State == dag.Released && !change.Node.AwaitsUpstream
-		return change.Reset && (isRetried || isRevived) || change.RetriesLater || change.Node.RetryOwed && !was.RetryOwed
-	})
+		return false
+	}
+	isOtherWork := func(change dag.Change) bool { return !isUndo(change) && letsWorkRun(&change, before(change.Node.ID)) }
+	return !slices.ContainsFunc(decision.Changes, isUndo) || slices.ContainsFunc(decision.Changes, isOtherWork)
+}
+
+// letsWorkRun is false for the nodes that a retry reopens only because they contain a retried node, or depend on one.
+func letsWorkRun(change *dag.Change, was dag.Node) bool {
+	n := &change.Node
+	isRetried := !was.IsBatch && was.Outcome&(dag.Failed|dag.Cancelled) != 0
+	isRevived := was.Outcome == dag.Skipped && (was.Obsolete || was.Wait) && n.State == dag.Released && !n.AwaitsUpstream
+	losesCancel := was.IsBatch && n.ID != dag.Root && was.Cancelled && !n.Cancelled // it can now succeed
+	return change.Reset && (isRetried || isRevived) || losesCancel || change.RetriesLater || n.RetryOwed && !was.RetryOwed
 }
