@@ -183,8 +183,8 @@ func (set *retrySet) refuseConflicts() error {
 		if len(g.decision.Started.Nodes)+len(g.decision.TooManyAdded)+len(g.callsAfterFailure) == 0 {
 			continue
 		}
-		repeatsWork, err := r.repeatsWork()
-		if err == nil && (repeatsWork || len(g.decision.TooManyAdded) > 0) {
+		isExempt, err := r.onlyContinuesUndo()
+		if err == nil && (!isExempt || len(g.decision.TooManyAdded) > 0) {
 			err = r.checkConflicts(r.request.Despite)
 		}
 		if errors.Is(err, model.ErrRefused) {
@@ -196,11 +196,11 @@ func (set *retrySet) refuseConflicts() error {
 	return nil
 }
 
-// repeatsWork is false if a retry only lets flows continue their compensation.
-func (r *runRetry) repeatsWork() (bool, error) {
+// onlyContinuesUndo reports whether a retry only lets flows continue their compensation.
+func (r *runRetry) onlyContinuesUndo() (bool, error) {
 	g := r.graph
 	if r.request.Fresh || r.request.From != nil || r.request.Downstream {
-		return true, nil
+		return false, nil
 	}
 	var flows nodeList
 	for i := range g.decision.Changes {
@@ -210,7 +210,7 @@ func (r *runRetry) repeatsWork() (bool, error) {
 	}
 	marks, err := readMarks(r.ctx, r.tx, flows)
 	onlyUndoes := func(id dag.ID) bool { return hasBegunToUndo(marks[uid.Job{Workflow: g.id, Node: int32(id)}]) }
-	return conflict.RepeatsWork(&g.decision, r.nodeOf, onlyUndoes), err
+	return conflict.OnlyContinuesUndo(&g.decision, r.nodeOf, onlyUndoes), err
 }
 
 // hasBegunToUndo reports whether a flow with this mark can only continue its compensation, unless it starts over.

@@ -27,7 +27,7 @@ func (r *Run) checkConflicts(event dag.Event, d *dag.Decision, accepted despite)
 		return f != nil && isReset(d, id) && (f.mark.Mark == heddlev1.Mark_MARK_UNDONE || f.mark.Mark == heddlev1.Mark_MARK_UNDO_FAILED)
 	}
 	isPlainRetry := event.Kind == dag.Retry && !event.Fresh && !event.Downstream
-	if isPlainRetry && len(d.TooManyAdded) == 0 && !conflict.RepeatsWork(d, r.sim.Node, onlyUndoes) {
+	if isPlainRetry && len(d.TooManyAdded) == 0 && conflict.OnlyContinuesUndo(d, r.sim.Node, onlyUndoes) {
 		return nil
 	}
 	repair := &conflict.Repair{

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"strings"
 
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -95,11 +96,13 @@ func failingUndo(a *actor) heddle.Job {
 	return a.flow.Job(1, heddle.JobOptions{Name: "pay"})
 }
 
-// operatedWithFailure is like operated, but omits the run's error, which differs between the stages if the run has several nodes.
-func operatedWithFailure(build func(*heddle.Workflow, *actor), operate flowPlay) func(stage, *actor) []string {
+// operatedWithoutErrorText is like operated, but omits the run's error, which differs between the stages if the run has several nodes.
+func operatedWithoutErrorText(build func(*heddle.Workflow, *actor), operate flowPlay) func(stage, *actor) []string {
 	return func(s stage, a *actor) []string {
 		seen := operated(build, operate)(s, a)
-		return seen[:len(seen)-1]
+		end := &seen[len(seen)-1]
+		*end, _, _ = strings.Cut(*end, ":")
+		return seen
 	}
 }
 
@@ -189,14 +192,14 @@ var twiceSafetyCases = []twiceCase{
 		wf.Add(a.job("voucher", thrice)).After(refund.On(heddle.Failed))
 	}, retriesAfter(nil, despite("voucher", "refund"), heddle.RetryOptions{Path: "refund"}, heddle.RetryOptions{Path: "refund", Despite: []string{"voucher"}})),
 		"ok, refused, ok, succeeded | ship#1/3 refund#1/3 voucher#1/3 ship#2/4 refund#2/4"},
-	{"a retry that only continues undo functions needs no name", operatedWithFailure(func(wf *heddle.Workflow, a *actor) {
+	{"a retry that only continues undo functions needs no name", operatedWithoutErrorText(func(wf *heddle.Workflow, a *actor) {
 		pay := wf.Add(failingUndo(a))
 		alert := wf.Add(a.job("alert", thrice)).After(pay.On(heddle.Failed))
 		wf.Batch("skipped").Add(a.job("y", thrice)).After(pay)
 		failed := wf.Batch("failed")
 		failed.Add(a.job("x", thrice, "final")).After(alert)
 		failed.Add(a.job("z", thrice)).After(pay)
-	}, retriesAfter(nil, heddle.RetryOptions{Path: "pay"})), "ok | ship#1/3 refund#1/3 alert#1/3 x#1/3 refund#2/4"},
+	}, retriesAfter(nil, heddle.RetryOptions{Path: "pay"})), "ok, failed | ship#1/3 refund#1/3 alert#1/3 x#1/3 refund#2/4"},
 	{"a retry of undo functions needs the names if it also reverts a batch's cancellation", operated(func(wf *heddle.Workflow, a *actor) {
 		orders := wf.Batch("orders", heddle.BatchOptions{Tolerance: heddle.Count(1)})
 		pay := orders.Add(failingUndo(a))
@@ -207,7 +210,7 @@ var twiceSafetyCases = []twiceCase{
 		a.meanwhile(func() { r.cancelAt("orders", false) })
 		return retriesAfter(nil, heddle.RetryOptions{Path: "orders"}, heddle.RetryOptions{Path: "orders", Despite: []string{"rollback", "x"}})(s, a, r)
 	}), "refused, ok, succeeded | ship#1/3 refund#1/3 x#1/3 rollback#1/3 refund#2/4 publish#1/3"},
-	{"a retry of undo functions needs the names if it also revives an obsolete batch", operatedWithFailure(func(wf *heddle.Workflow, a *actor) {
+	{"a retry of undo functions needs the names if it also revives an obsolete batch", operatedWithoutErrorText(func(wf *heddle.Workflow, a *actor) {
 		deploy := wf.Add(a.job("deploy", thrice, "final", "ok"))
 		rollback := wf.Batch("rollback")
 		rollback.After(deploy.On(heddle.Failed))
@@ -215,7 +218,13 @@ var twiceSafetyCases = []twiceCase{
 		rollback.Add(failingUndo(a)).After(drain.On(heddle.Finished))
 		wf.Add(a.job("alert", thrice)).After(rollback.On(heddle.Failed))
 	}, retriesAfter(nil, despite("rollback", "alert"), heddle.RetryOptions{Path: "rollback"}, heddle.RetryOptions{Path: "rollback", Despite: []string{"alert"}})),
-		"ok, refused, ok | deploy#1/3 drain#1/3 ship#1/3 refund#1/3 alert#1/3 deploy#2/4 drain#2/4 refund#2/4"},
+		"ok, refused, ok, failed | deploy#1/3 drain#1/3 ship#1/3 refund#1/3 alert#1/3 deploy#2/4 drain#2/4 refund#2/4"},
+	{"a retry of undo functions needs the names if it also resumes a batch", operatedWithoutErrorText(func(wf *heddle.Workflow, a *actor) {
+		orders := wf.Batch("orders", heddle.BatchOptions{FailFast: true})
+		orders.Add(a.job("x", thrice)).After(orders.Add(failingUndo(a)).On(heddle.Finished))
+		wf.Add(a.job("rollback", thrice)).After(orders.On(heddle.Failed))
+	}, retriesAfter(nil, heddle.RetryOptions{Path: "orders/pay"}, heddle.RetryOptions{Path: "orders/pay", Despite: []string{"rollback"}})),
+		"refused, ok, failed | ship#1/3 refund#1/3 rollback#1/3 refund#2/4"},
 	{"the calls of a flow after its batch has failed need their names", single(func(f *heddle.Flow, a *actor, n int) (int, error) {
 		_, _ = sendEmails(f, a, heddle.Count(0), "ok") // the apology handles the failure
 		return n, a.step(f, "apologize")

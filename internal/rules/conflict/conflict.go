@@ -245,9 +245,9 @@ func (r *Repair) describeGroup(first Job, size int) (text string, err error) {
 	return text, err
 }
 
-// RepeatsWork is false only if a retry continues the undo functions of flows, and lets nothing else run. Such a retry does
-// not conflict with a failure branch. before returns a changed node, or one around it, as it was before the retry.
-func RepeatsWork(decision *dag.Decision, before func(dag.ID) dag.Node, onlyUndoes func(dag.ID) bool) bool {
+// OnlyContinuesUndo reports whether a retry continues the undo functions of flows, and lets nothing else run. Such a retry
+// does not conflict with a failure branch. before returns a changed node, or one around it, as it was before the retry.
+func OnlyContinuesUndo(decision *dag.Decision, before func(dag.ID) dag.Node, onlyUndoes func(dag.ID) bool) bool {
 	isUndo := func(change dag.Change) bool {
 		for id := change.Node.ID; id > dag.Root; id = before(id).Batch {
 			if onlyUndoes(id) {
@@ -257,14 +257,18 @@ func RepeatsWork(decision *dag.Decision, before func(dag.ID) dag.Node, onlyUndoe
 		return false
 	}
 	isOtherWork := func(change dag.Change) bool { return !isUndo(change) && letsWorkRun(&change, before(change.Node.ID)) }
-	return !slices.ContainsFunc(decision.Changes, isUndo) || slices.ContainsFunc(decision.Changes, isOtherWork)
+	return slices.ContainsFunc(decision.Changes, isUndo) && !slices.ContainsFunc(decision.Changes, isOtherWork)
 }
 
-// letsWorkRun is false for the nodes that a retry reopens only because they contain a retried node, or depend on one.
+// letsWorkRun reports whether a retry lets a node, its members or the work after it run. That excludes a node which is
+// reopened only because it contains a retried node, or depends on one.
 func letsWorkRun(change *dag.Change, was dag.Node) bool {
 	n := &change.Node
 	isRetried := !was.IsBatch && was.Outcome&(dag.Failed|dag.Cancelled) != 0
+	// A wait in an obsolete chain is skipped without the flag Obsolete.
 	isRevived := was.Outcome == dag.Skipped && (was.Obsolete || was.Wait) && n.State == dag.Released && !n.AwaitsUpstream
-	losesCancel := was.IsBatch && n.ID != dag.Root && was.Cancelled && !n.Cancelled // it can now succeed
-	return change.Reset && (isRetried || isRevived) || losesCancel || change.RetriesLater || n.RetryOwed && !was.RetryOwed
+	// The batch can now succeed, and release its dependents. The root has none.
+	losesCancel := was.IsBatch && n.ID != dag.Root && was.Cancelled && !n.Cancelled
+	resetsLater := change.RetriesLater || n.RetryOwed && !was.RetryOwed || change.Cascade && n.Cascade == dag.CascadeResume
+	return change.Reset && (isRetried || isRevived) || losesCancel || resetsLater
 }
