@@ -17,7 +17,7 @@ func TestCases(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(cases) != 270 {
+	if len(cases) != 271 {
 		t.Fatalf("the table has %d cases", len(cases))
 	}
 	for _, c := range cases {

@@ -50,7 +50,7 @@ func (d *decider) checkCanSkip(job nodeIndex, e *Event) error {
 		return refused("%s was only stopped by its batch, and resumes once the batch's failures are repaired or skipped", label(n))
 	case d.nodes[call].Call && d.nodes[call].State == Ended:
 		return refused("%s is inside a flow, which would continue without it; to skip it anyway, name it by its own path", label(n))
-	case n.Cleanup || d.isFailureBranch(job, Root):
+	case n.Cleanup || d.isFailureBranch(job, Root) || d.isDisordered() && d.newBranchSearch(nil).fullState(job).isInBranch():
 		return refused("%s handles a failure or cleans up; retry it, or skip it by its own path", label(n))
 	}
 	switch handler := d.owedHandlerOf(job); {

@@ -152,8 +152,7 @@ func (r *runRetry) isInUsedCall(job dag.ID) bool {
 
 func (set *retrySet) omitResolved() error {
 	ids := set.idsWhere(func(r *runRetry) bool {
-		mayHaveStopping := len(r.leases) > 0 || r.isBulkRetry()
-		return r.omitsUnnamedResolved() && (len(r.failures) > 0 || (mayHaveStopping && r.needsFailures()))
+		return r.omitsUnnamedResolved() && (len(r.failures) > 0 || r.needsFailures())
 	})
 	if len(ids) == 0 {
 		return nil

@@ -47,11 +47,11 @@ func (set *retrySet) passOverStopping() error {
 	return err
 }
 
-// omitResolvedStopping omits the stopping jobs that a person has cancelled individually. They are resolved once they have
-// ended. It also loads the batches around all running jobs of runs with such cancellations.
-func (set *retrySet) omitResolvedStopping(decisions []db.NodesWithDecisionsRow) error {
+// mayBeStopping returns the requested, running and stopping jobs of the runs in which a person has cancelled a node.
+func (set *retrySet) mayBeStopping(decisions []db.NodesWithDecisionsRow) (map[*runRetry][]dag.ID, error) {
 	candidates := map[*runRetry][]dag.ID{}
-	for _, row := range decisions {
+	var ranges db.ListStoppingParams // a stopping flow has no lease while it waits
+	for i, row := range decisions {
 		r := set.byID[row.ID]
 		if len(row.Cancelled) == 0 {
 			continue
@@ -60,6 +60,30 @@ func (set *retrySet) omitResolvedStopping(decisions []db.NodesWithDecisionsRow) 
 		for _, lease := range r.leases {
 			candidates[r] = append(candidates[r], dag.ID(lease.Job.Node))
 		}
+		for _, id := range r.targets {
+			if batch := r.nodeOf(id); batch.IsBatch && batch.State == dag.Released {
+				ranges.Ords, ranges.Ids = append(ranges.Ords, int32(i)), append(ranges.Ids, row.ID)
+				ranges.Los, ranges.His = append(ranges.Los, int32(batch.Lo)), append(ranges.His, int32(batch.Hi))
+			}
+		}
+	}
+	if len(ranges.Ids) == 0 {
+		return candidates, nil
+	}
+	stopping, err := set.tx.queries().ListStopping(set.ctx, ranges)
+	for _, job := range stopping {
+		r := set.byID[decisions[job.Ord].ID]
+		candidates[r] = append(candidates[r], dag.ID(job.Node))
+	}
+	return candidates, err
+}
+
+// omitResolvedStopping omits the stopping jobs that a person has cancelled individually. They are resolved once they have
+// ended. It also loads the batches around all running and stopping jobs of runs with such cancellations.
+func (set *retrySet) omitResolvedStopping(decisions []db.NodesWithDecisionsRow) error {
+	candidates, err := set.mayBeStopping(decisions)
+	if err != nil {
+		return err
 	}
 	if err := set.loadWithContainers(func(r *runRetry) []dag.ID { return candidates[r] }); err != nil {
 		return err

@@ -125,7 +125,7 @@ func (r *Run) reachesUnnamedJobs(target dag.ID) bool {
 	return r.sim.Node(target).IsBatch
 }
 
-// omittedNodes returns the failed and cancelled jobs that a repair of the target omits, and the batches that stay cancelled.
+// omittedNodes returns the failed, cancelled and stopping jobs that a repair of the target omits, and the batches that stay cancelled.
 func (r *Run) omittedNodes(target dag.ID) map[dag.ID]bool {
 	if !r.reachesUnnamedJobs(target) {
 		return nil
@@ -149,9 +149,16 @@ func (r *Run) omittedNodes(target dag.ID) map[dag.ID]bool {
 			hasRetriedCall[flows[0]] = true
 		}
 	}
-	for _, n := range failures {
+	for _, n := range r.sim.Nodes() {
+		isStopping := !n.IsBatch && n.State != dag.Ended && (n.Cancelled || n.Stopping) && !n.RetryOwed
+		if isStopping && n.ID != target && r.lastCancelOf(n.ID) > r.lastCancelOf(dag.Root) {
+			omitted[n.ID] = true // it is resolved once it has ended
+		}
+		if !isStopping && (n.IsBatch || !omitted[n.ID]) {
+			continue
+		}
 		for id := range r.outwardsFrom(n.Batch) {
-			if batch := r.sim.Node(id); omitted[n.ID] && batch.IsBatch && batch.Cancelled && r.wasCancelledItself(id, target) {
+			if batch := r.sim.Node(id); batch.IsBatch && batch.Cancelled && r.wasCancelledItself(id, target) {
 				omitted[id] = true
 			}
 		}
@@ -159,9 +166,19 @@ func (r *Run) omittedNodes(target dag.ID) map[dag.ID]bool {
 	return omitted
 }
 
+// lastCancelOf returns the order of the latest cancellation that names a node, or 0.
+func (r *Run) lastCancelOf(id dag.ID) (order int) {
+	for _, a := range r.jobs[id].audit {
+		if a.kind == dag.Cancel {
+			order = max(order, a.order)
+		}
+	}
+	return order
+}
+
 // wasCancelledItself ignores the cancellation of the target, since that is what its retry is asked to revert.
 func (r *Run) wasCancelledItself(id, target dag.ID) bool {
-	return id != dag.Root && id != target && slices.ContainsFunc(r.jobs[id].audit, func(a auditEntry) bool { return a.kind == dag.Cancel })
+	return id != dag.Root && id != target && r.lastCancelOf(id) > 0
 }
 
 // isOmittedAsResolved reports whether a job is resolved, and the retry of the target does not ask for it nevertheless.

@@ -200,7 +200,7 @@ func (c *checker) hasCauseOfConflict() bool {
 	switch c.conflict {
 	case branchHasRun:
 		// Once anything in a branch has begun, even a wait, its other jobs may be the rest of a chain, and so run first.
-		hasBegun := slices.ContainsFunc(c.nodes, func(n *node) bool { return n.mayHandleFailure() && n.mayHaveDoneWork() })
+		hasBegun := slices.ContainsFunc(c.nodes, func(n *node) bool { return n.mayHandleFailure() && (n.mayHaveDoneWork() || c.runsBesideDismissal(n)) })
 		isNeedless := func(name string) bool {
 			return slices.Contains(c.despite, name) || !hasBegun || !slices.ContainsFunc(branch, func(n *node) bool { return n.isAcceptedBy([]string{name}) })
 		}
@@ -214,6 +214,15 @@ func (c *checker) hasCauseOfConflict() bool {
 	}
 	added := slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return n.adder == nil || n.before.outcome() == heddle.Succeeded })
 	return c.writes == inChunks && len(added) > tinyAddedWaiterLimit
+}
+
+// runsBesideDismissal reports whether a job is active, and handles the failure of a batch that a dismissal leaves failed.
+func (c *checker) runsBesideDismissal(n *node) bool {
+	target := c.byNumber[c.target]
+	staysFailed := func(b *node) bool {
+		return b.contains(target) && b.has(func(m *node) bool { return m != target && !m.isBatch() && m.before.needsRepair() })
+	}
+	return c.action == actDismiss && n.isWork() && n.before.isActive() && n.handlesFailureOf(staysFailed, anyNode)
 }
 
 // mayHaveDoneWork is false for a job that has not started, or has only failed.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"strings"
+	"time"
 
 	heddle "github.com/heddle-io/heddle/sdk"
 )
@@ -106,6 +107,33 @@ func operatedWithoutErrorText(build func(*heddle.Workflow, *actor), operate flow
 	}
 }
 
+// slowUndo has a flow that sleeps for an hour, and so does its undo function.
+func slowUndo(wf *heddle.Workflow, a *actor) {
+	a.function = func(f *heddle.Flow, a *actor, n int) (int, error) {
+		f.Undo(func() error {
+			err := a.run(f, "refund")
+			f.Sleep("settle", time.Hour)
+			return err
+		})
+		err := a.run(f, "ship")
+		f.Sleep("wait", time.Hour)
+		return n, err
+	}
+	wf.Batch("orders").Add(a.flow.Job(1, heddle.JobOptions{Name: "pay"}))
+}
+
+// retriedWhileUndoing cancels a node of slowUndo, and retries the run while the flow is stopping.
+func retriedWhileUndoing(path string) flowPlay {
+	return func(s stage, a *actor, r staged) []string {
+		s.until(a, "ship#1/3")
+		r.cancelAt(path, false)
+		s.until(a, "refund#1/3")
+		result := r.retryWith(heddle.RetryOptions{})
+		r.cancelAt(path, true)
+		return []string{result}
+	}
+}
+
 var includeOmitted = heddle.RetryOptions{IncludeOmitted: true}
 
 var twiceSafetyCases = []twiceCase{
@@ -127,6 +155,17 @@ var twiceSafetyCases = []twiceCase{
 		r.cancel()
 		return []string{r.retryWith(heddle.RetryOptions{}), r.end(""), r.retryWith(heddle.RetryOptions{Path: "b"}), r.end(""), r.retryWith(includeOmitted)}
 	}), "ok, cancelled, ok, cancelled, ok, succeeded | z#1/3 y#1/3 x#1/3"},
+	{"a retry omits a stopping flow that was cancelled individually", operated(slowUndo, retriedWhileUndoing("orders/pay")),
+		"refused, cancelled | ship#1/3 refund#1/3"},
+	{"a retry omits a batch that was cancelled individually while its flow is stopping", operated(slowUndo, retriedWhileUndoing("orders")),
+		"refused, cancelled | ship#1/3 refund#1/3"},
+	{"only its own path skips a handler, even after its failure was dismissed", operated(func(wf *heddle.Workflow, a *actor) {
+		b := wf.Batch("b")
+		b.Add(a.job("refund", thrice, "final")).After(b.Add(a.job("ship", thrice, "final")).On(heddle.Failed))
+	}, func(_ stage, _ *actor, r staged) []string {
+		r.end("")
+		return []string{r.dismissDespite("b/ship"), r.skip("b"), r.skip("b/refund")}
+	}), "ok, refused, ok, succeeded | ship#1/3 refund#1/3"},
 	{"a stopping email that ends in doubt is not restarted", operated(func(wf *heddle.Workflow, a *actor) {
 		wf.Add(a.job("x", thrice, "meanwhile+hang in doubt", "ok"))
 		wf.Add(a.job("y", thrice))
