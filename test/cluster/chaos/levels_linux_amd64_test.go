@@ -24,6 +24,7 @@ type sample map[gauge]float64
 
 // A gauge keeps growing if its median in the second half of the samples exceeds that in the first half by more than
 // maxGrowth, and by more than the slack of its unit. What has grown evenly since the test began gains about a half.
+// So must its lower quartile: retention drops whole days, so the history alternates between two sizes, and a median can be either.
 const maxGrowth = 1.25
 
 // slacks are the differences that chance can make. A unit without one is only printed.
@@ -180,13 +181,15 @@ func judgeLevels(t *testing.T, part string, samples []sample, staysLevel func(ga
 		for i, s := range samples {
 			values[i] = s[g]
 		}
-		early, late := median(values[:len(values)/2]), median(values[len(values)/2:])
+		first, second := values[:len(values)/2], values[len(values)/2:]
+		early, late := median(first), median(second)
 		slack, hasSlack := slacks[g.unit]
+		grows := func(from, to float64) bool { return to > from*maxGrowth && to > from+slack }
 		verdict := "level"
 		switch {
 		case !hasSlack || !staysLevel(g):
 			verdict = "not judged"
-		case late > early*maxGrowth && late > early+slack:
+		case grows(early, late) && grows(lowerQuartile(first), lowerQuartile(second)):
 			verdict = "GROWS"
 			report("%s, %s keeps growing from %.1f to %.1f %s: %.0f", part, g.subject, early, late, g.unit, values)
 		}
@@ -198,6 +201,10 @@ func judgeLevels(t *testing.T, part string, samples []sample, staysLevel func(ga
 
 func median(values []float64) float64 { return slices.Sorted(slices.Values(values))[len(values)/2] }
 
+func lowerQuartile(values []float64) float64 {
+	return slices.Sorted(slices.Values(values))[len(values)/4]
+}
+
 func TestLevelsTellGrowthFromNoise(t *testing.T) {
 	var samples []sample
 	for i := range 20 {
@@ -205,6 +212,8 @@ func TestLevelsTellGrowthFromNoise(t *testing.T) {
 			{"leaking", "rows"}: float64(100 * (10 + i)),
 			{"pruned", "rows"}:  float64(1000 + 500*(i%3)),
 			{"tiny", "rows"}:    float64(i),
+			// Its median is the low value in the first half, and the high one in the second.
+			{"alternating", "rows"}: float64(4400 + 1500*(i/3%2)),
 		})
 	}
 	samples[17][gauge{"pruned", "rows"}] = 1e6
