@@ -50,7 +50,7 @@ func (d *decider) checkCanSkip(job nodeIndex, e *Event) error {
 		return refused("%s was only stopped by its batch, and resumes once the batch's failures are repaired or skipped", label(n))
 	case d.nodes[call].Call && d.nodes[call].State == Ended:
 		return refused("%s is inside a flow, which would continue without it; to skip it anyway, name it by its own path", label(n))
-	case n.Cleanup || d.isFailureBranch(job, Root) || d.isDisordered() && d.newBranchSearch(nil).fullState(job).isInBranch():
+	case n.Cleanup || d.isFailureBranch(job, Root) || d.handlesRepairedFailure(job):
 		return refused("%s handles a failure or cleans up; retry it, or skip it by its own path", label(n))
 	}
 	switch handler := d.owedHandlerOf(job); {
@@ -61,6 +61,13 @@ func (d *decider) checkCanSkip(job nodeIndex, e *Event) error {
 	default:
 		return refused("%s handles the failure of %s, and has not finished; wait until it has, or cancel it", label(handler), label(n))
 	}
+}
+
+// handlesRepairedFailure covers what isFailureBranch does not: the handlers of failures that have been retried or dismissed.
+func (d *decider) handlesRepairedFailure(job nodeIndex) bool {
+	search := d.newBranchSearch(nil)
+	search.ignoresAdders = true // or each skipped item would walk all pages of its producer
+	return d.isDisordered() && search.fullState(job).isInBranch()
 }
 
 // owedHandlerOf returns a node that is unfinished or has failed, and that handles the failure of a job or of the batches

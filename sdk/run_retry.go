@@ -61,7 +61,7 @@ type RetryOptions struct {
 // Retried jobs wait for unfinished upstream work. A job whose start condition no longer holds, such as the rollback of
 // a deploy that has now succeeded, is skipped; the client logs a warning if it is half done. To run it anyway, retry it
 // by its own path once its parent has finished.
-// A cancelled job that is still stopping restarts when its handler returns, unless it succeeded.
+// A cancelled job that is still stopping restarts when its handler returns, unless it succeeded or is omitted.
 //
 // If the engine's response is lost, the client does not resend the request. Retry then returns ErrUnavailable, and the
 // retry may or may not have taken effect.

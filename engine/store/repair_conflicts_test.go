@@ -152,8 +152,11 @@ func TestARetryOmitsAStoppingJobThatSomebodyHasCancelled(t *testing.T) {
 	reign := newReign(t, s)
 	for events, want := range map[string]string{"c:a": "b", "c:B": "b", "c:wf": "a b"} {
 		scene := newRetryScene(t, s, reign, "B(a) b", "a> b- "+events, 0)
-		_, _, err := s.Retry(t.Context(), reign, scene.id, model.Retry{}, scene.held())
+		repaired, _, err := s.Retry(t.Context(), reign, scene.id, model.Retry{}, scene.held())
 		scene.ok(err)
+		if omitted := repaired.Omitted[model.OmittedResolved]; (omitted == 1) != (want == "b") {
+			t.Errorf("after %s, the retry reports %d omitted jobs", events, omitted)
+		}
 		scene.withReport = func(f *model.Finish) { f.Ran = time.Minute } // it was running before the cancellation
 		scene.ok(scene.report(dag.Event{Node: scene.ids["a"], Outcome: dag.Cancelled}))
 		scene.wantRuns(want)

@@ -44,6 +44,8 @@ type runRetry struct {
 	// omittedBatches are the batches that stay cancelled. So do the jobs in omittedStopping, once they have stopped.
 	omittedBatches, omittedStopping []dag.ID
 	omitted                         model.Omissions
+	// stopping has the stopping jobs that a person's cancellation may cover.
+	stopping []dag.ID
 	// hasBlockingDoubts is true if the run cannot succeed without the omitted emails in doubt.
 	hasBlockingDoubts bool
 	// refused says why nodes of the request, or targets, are not retried.

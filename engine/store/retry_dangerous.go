@@ -176,6 +176,7 @@ func (set *retrySet) omitResolved() error {
 	}
 	for _, id := range ids {
 		set.byID[id].dropBatchesCancelledFromOutside()
+		set.byID[id].countStoppingInOmittedBatches()
 	}
 	return err
 }

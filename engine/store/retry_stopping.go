@@ -47,8 +47,8 @@ func (set *retrySet) passOverStopping() error {
 	return err
 }
 
-// mayBeStopping returns the requested, running and stopping jobs of the runs in which a person has cancelled a node.
-func (set *retrySet) mayBeStopping(decisions []db.NodesWithDecisionsRow) (map[*runRetry][]dag.ID, error) {
+// stoppingCandidates returns the requested, running and stopping jobs of the runs in which a person has cancelled a node.
+func (set *retrySet) stoppingCandidates(decisions []db.NodesWithDecisionsRow) (map[*runRetry][]dag.ID, error) {
 	candidates := map[*runRetry][]dag.ID{}
 	var ranges db.ListStoppingParams // a stopping flow has no lease while it waits
 	for i, row := range decisions {
@@ -81,7 +81,7 @@ func (set *retrySet) mayBeStopping(decisions []db.NodesWithDecisionsRow) (map[*r
 // omitResolvedStopping omits the stopping jobs that a person has cancelled individually. They are resolved once they have
 // ended. It also loads the batches around all running and stopping jobs of runs with such cancellations.
 func (set *retrySet) omitResolvedStopping(decisions []db.NodesWithDecisionsRow) error {
-	candidates, err := set.mayBeStopping(decisions)
+	candidates, err := set.stoppingCandidates(decisions)
 	if err != nil {
 		return err
 	}
@@ -95,6 +95,7 @@ func (set *retrySet) omitResolvedStopping(decisions []db.NodesWithDecisionsRow) 
 			node := r.nodeOf(id)
 			if _, isWanted := r.innermostOf(wanted, id); (!isWanted || r.omitsAllResolved()) && !node.IsBatch && isStoppingWithoutRetry(&node) && r.refused[id] == nil {
 				params.Ids, params.Nodes = append(params.Ids, r.graph.id), append(params.Nodes, int32(id))
+				r.stopping = append(r.stopping, id)
 			}
 		}
 	}
@@ -109,6 +110,19 @@ func (set *retrySet) omitResolvedStopping(decisions []db.NodesWithDecisionsRow) 
 		}
 	}
 	return err
+}
+
+// countStoppingInOmittedBatches counts the stopping jobs that are omitted because their batches stay cancelled.
+func (r *runRetry) countStoppingInOmittedBatches() {
+	isOmitted := map[dag.ID]bool{}
+	for _, batch := range r.omittedBatches {
+		isOmitted[batch] = true
+	}
+	for _, id := range r.stopping {
+		if _, isInside := r.innermostOf(isOmitted, id); isInside && r.refused[id] == nil && !r.nodeOf(id).Call && r.isInTarget(id) {
+			r.omitted[model.OmittedResolved]++
+		}
+	}
 }
 
 // markOwedRetriesInDoubt keeps the emails that have just stopped from being retried if they may have been delivered. Nobody

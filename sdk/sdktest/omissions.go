@@ -158,8 +158,9 @@ func (r *Run) omittedNodes(target dag.ID) map[dag.ID]bool {
 			continue
 		}
 		for id := range r.outwardsFrom(n.Batch) {
+			// Inside a cancelled batch, only an omitted job shows that no retry has reverted the cancellation.
 			if batch := r.sim.Node(id); batch.IsBatch && batch.Cancelled && r.wasCancelledItself(id, target) {
-				omitted[id] = true
+				omitted[id] = omitted[id] || !isStopping || !r.sim.Node(batch.Batch).Cancelled
 			}
 		}
 	}
