@@ -16,10 +16,13 @@ SELECT r.id::uuid AS id, a.nodes::int4[] AS nodes, a.batches::int4[] AS batches,
 
 -- name: NodesWithDecisions :many
 -- The nodes of some runs that a person has given up or cancelled. Only these, and the jobs inside them, can be resolved.
-SELECT r.id::uuid AS id, d.settled::int4[] AS settled, d.cancelled::int4[] AS cancelled
+-- cancelled_since_repair are those whose cancel no retry or rerun of the run has followed.
+SELECT r.id::uuid AS id, d.settled::int4[] AS settled, d.cancelled::int4[] AS cancelled, d.cancelled_since_repair::int4[] AS cancelled_since_repair
   FROM unnest(@ids::uuid[]) r (id) CROSS JOIN LATERAL (
     SELECT array_agg(a.node) FILTER (WHERE a.action IN ('give up', 'dismiss mark')) AS settled,
-           array_agg(a.node) FILTER (WHERE a.action IN ('cancel', 'force cancel') AND a.node > 0) AS cancelled
+           array_agg(a.node) FILTER (WHERE a.action IN ('cancel', 'force cancel') AND a.node > 0) AS cancelled,
+           array_agg(a.node) FILTER (WHERE a.action IN ('cancel', 'force cancel') AND a.node > 0 AND a.at > (
+               SELECT coalesce(max(i.at), '-infinity') FROM audit i WHERE i.workflow_id = r.id AND i.action IN ('retry', 'rerun'))) AS cancelled_since_repair
       FROM audit a WHERE a.workflow_id = r.id AND a.action IN ('give up', 'dismiss mark', 'cancel', 'force cancel') AND a.node IS NOT NULL) d;
 
 -- name: RiskyFailures :many

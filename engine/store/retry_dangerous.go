@@ -161,6 +161,13 @@ func (set *retrySet) omitResolved() error {
 	if err != nil {
 		return err
 	}
+	for _, row := range rows {
+		r := set.byID[row.ID]
+		r.isCancelledSinceRepair = map[dag.ID]bool{}
+		for _, number := range row.CancelledSinceRepair {
+			r.isCancelledSinceRepair[dag.ID(number)] = true
+		}
+	}
 	if err := set.omitResolvedStopping(rows); err != nil {
 		return err
 	}
@@ -237,7 +244,7 @@ func (r *runRetry) wantedAlthoughResolved() map[dag.ID]bool {
 }
 
 // dropBatchesCancelledFromOutside removes the batches from r.omittedBatches whose own cancellation a retry has reverted.
-// Such a batch is inside a cancelled one, and has no resolved job.
+// Such a batch is inside a cancelled one, has no resolved job, and was cancelled before the latest repair.
 func (r *runRetry) dropBatchesCancelledFromOutside() {
 	hasOmittedJob := map[dag.ID]bool{}
 	for i := 0; len(r.omittedBatches) > 0 && i < len(r.failures); i++ {
@@ -246,6 +253,6 @@ func (r *runRetry) dropBatchesCancelledFromOutside() {
 		}
 	}
 	r.omittedBatches = slices.DeleteFunc(r.omittedBatches, func(batch dag.ID) bool {
-		return !hasOmittedJob[batch] && r.nodeOf(r.nodeOf(batch).Batch).Cancelled
+		return !r.isCancelledSinceRepair[batch] && !hasOmittedJob[batch] && r.nodeOf(r.nodeOf(batch).Batch).Cancelled
 	})
 }

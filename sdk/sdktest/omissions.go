@@ -20,9 +20,15 @@ type auditEntry struct {
 	order, endsBefore int
 }
 
+func (a auditEntry) isRepair() bool { return a.kind == dag.Retry || a.kind == dag.Rerun }
+
 func (r *Run) audit(kind dag.Kind, id dag.ID, endsBefore int) {
 	r.commands++
-	r.jobs[id].audit = append(r.jobs[id].audit, auditEntry{kind, r.commands, endsBefore})
+	entry := auditEntry{kind, r.commands, endsBefore}
+	r.jobs[id].audit = append(r.jobs[id].audit, entry)
+	if entry.isRepair() {
+		r.lastRepair = entry.order
+	}
 }
 
 // wasGivenUp reports whether somebody has given up a node since a job's end.
@@ -34,7 +40,8 @@ func (r *Run) wasGivenUp(id, job dag.ID) bool {
 
 // isResolved reports whether somebody has dealt with a failed or cancelled job.
 func (r *Run) isResolved(job dag.ID) bool {
-	var lastCancel, lastRetry int
+	var lastCancel, lastRunCancel int
+	var repairs []int
 	for id := range r.outwardsFrom(job) {
 		for _, a := range r.jobs[id].audit {
 			isAfterEnd := a.endsBefore >= r.jobs[job].endNumber
@@ -42,14 +49,20 @@ func (r *Run) isResolved(job dag.ID) bool {
 			switch {
 			case isAfterEnd && (isCancel || a.kind == dag.GiveUp):
 				return true
+			case isAfterEnd:
 			case isCancel:
 				lastCancel = max(lastCancel, a.order)
-			case !isAfterEnd && (a.kind == dag.Retry || a.kind == dag.Rerun):
-				lastRetry = max(lastRetry, a.order)
+			case a.kind == dag.Cancel:
+				lastRunCancel = a.order
+			case a.isRepair():
+				repairs = append(repairs, a.order)
 			}
 		}
 	}
-	return r.sim.Node(job).Outcome == dag.Cancelled && lastCancel > lastRetry
+	// After a repair has reverted the cancellation, only FailFast or a cancellation of the run would have stopped the job.
+	n := r.sim.Node(job)
+	isReverted := slices.ContainsFunc(repairs, func(order int) bool { return order > lastCancel && (n.Stopped || order < lastRunCancel) })
+	return n.Outcome == dag.Cancelled && lastCancel > 0 && !isReverted
 }
 
 func saysMayHaveBeenDelivered(text string, codes ...string) bool {
@@ -151,16 +164,16 @@ func (r *Run) omittedNodes(target dag.ID) map[dag.ID]bool {
 	}
 	for _, n := range r.sim.Nodes() {
 		isStopping := !n.IsBatch && n.State != dag.Ended && (n.Cancelled || n.Stopping) && !n.RetryOwed
-		if isStopping && n.ID != target && r.lastCancelOf(n.ID) > r.lastCancelOf(dag.Root) {
+		if isStopping && n.ID != target && r.lastCancelOf(n.ID) > min(r.lastCancelOf(dag.Root), r.lastRepair) {
 			omitted[n.ID] = true // it is resolved once it has ended
 		}
 		if !isStopping && (n.IsBatch || !omitted[n.ID]) {
 			continue
 		}
 		for id := range r.outwardsFrom(n.Batch) {
-			// Inside a cancelled batch, only an omitted job shows that no retry has reverted the cancellation.
+			// Inside a cancelled batch, and after a repair, only an omitted job shows that the cancellation was not reverted.
 			if batch := r.sim.Node(id); batch.IsBatch && batch.Cancelled && r.wasCancelledItself(id, target) {
-				omitted[id] = omitted[id] || !isStopping || !r.sim.Node(batch.Batch).Cancelled
+				omitted[id] = omitted[id] || !isStopping || !r.sim.Node(batch.Batch).Cancelled || r.lastCancelOf(id) > r.lastRepair
 			}
 		}
 	}

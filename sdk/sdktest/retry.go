@@ -49,8 +49,8 @@ func (r *Run) TryRetry(opts heddle.RetryOptions) error {
 }
 
 func asRefusal(err error) error {
-	if err == nil {
-		return nil
+	if err == nil || errors.Is(err, heddle.ErrRefused) {
+		return err
 	}
 	return fmt.Errorf("%w: %w", heddle.ErrRefused, err)
 }

@@ -303,7 +303,7 @@ var twiceFlowCases = []twiceCase{
 	}, func(_ stage, _ *actor, r staged) []string {
 		return []string{r.post(bell, 1, withReply("")), r.end(""), r.retryWith(heddle.RetryOptions{})}
 	}, heddle.JobOptions{Deadline: 5 * time.Second}),
-		"1, failed: deadline exceeded, ok, failed: the flow has undone its work after an earlier failure or cancel | release#1/3"},
+		"1, failed: deadline exceeded, ok, failed: the flow has undone its work after an earlier failure or cancel; to start it over, retry it with the fresh option | release#1/3"},
 	{"an undo function with a time limit", single(func(f *heddle.Flow, a *actor, _ int) (int, error) {
 		f.Undo(func() error {
 			slow := a.idle(f, "slow")

@@ -134,6 +134,38 @@ func retriedWhileUndoing(path string) flowPlay {
 	}
 }
 
+// undoBesideFailure has a flow that sleeps for an hour, and a job x that fails once, after a signal.
+// The flow's refund calls actor.meanwhile.
+func undoBesideFailure(wf *heddle.Workflow, a *actor) {
+	a.function = func(f *heddle.Flow, a *actor, n int) (int, error) {
+		a.undo(f, "refund", "meanwhile+ok")
+		err := a.run(f, "ship")
+		f.Sleep("wait", time.Hour)
+		return n, err
+	}
+	wf.Add(a.job("x", thrice, "final", "ok")).After(wf.Add(bell.Wait(0, theWait)))
+	wf.Batch("orders").Add(a.flow.Job(1, heddle.JobOptions{Name: "pay"}))
+}
+
+// retriedTwice cancels a node of undoBesideFailure. It retries the run while the flow is stopping, and again afterwards.
+func retriedTwice(path string, cancelsRun bool) flowPlay {
+	return func(s stage, a *actor, r staged) []string {
+		first := make(chan string, 1)
+		a.meanwhile(func() {
+			if cancelsRun {
+				r.cancel()
+			}
+			first <- r.retryWith(heddle.RetryOptions{})
+		})
+		s.until(a, "ship#1/3")
+		r.send("wait", 1)
+		r.end("x")
+		r.cancelAt(path, false)
+		r.end("")
+		return []string{<-first, r.retryWith(heddle.RetryOptions{})}
+	}
+}
+
 var includeOmitted = heddle.RetryOptions{IncludeOmitted: true}
 
 var twiceSafetyCases = []twiceCase{
@@ -159,6 +191,29 @@ var twiceSafetyCases = []twiceCase{
 		"refused, cancelled | ship#1/3 refund#1/3"},
 	{"a retry omits a batch that was cancelled individually while its flow is stopping", operated(slowUndo, retriedWhileUndoing("orders")),
 		"refused, cancelled | ship#1/3 refund#1/3"},
+	{"a flow stays resolved after a retry has omitted it", operated(undoBesideFailure, retriedTwice("orders/pay", false)),
+		"ok, ok, cancelled | ship#1/3 x#1/3 refund#1/3 x#2/4"},
+	{"a flow stays resolved after a retry has omitted its batch", operated(undoBesideFailure, retriedTwice("orders", false)),
+		"ok, ok, cancelled | ship#1/3 x#1/3 refund#1/3 x#2/4"},
+	{"a stopping flow stays resolved if its run is cancelled too", operated(undoBesideFailure, retriedTwice("orders/pay", true)),
+		"ok, ok, cancelled | ship#1/3 x#1/3 refund#1/3 x#2/4"},
+	{"a stopping batch stays resolved if its run is cancelled too", operated(undoBesideFailure, retriedTwice("orders", true)),
+		"ok, ok, cancelled | ship#1/3 x#1/3 refund#1/3 x#2/4"},
+	{"a flow is not resolved once a retry has reverted its cancellation", operated(func(wf *heddle.Workflow, a *actor) {
+		a.function = func(f *heddle.Flow, a *actor, _ int) (int, error) {
+			err := a.run(f, "ship")
+			return bell.Receive(f), err
+		}
+		wf.Batch("orders").Add(a.flow.Job(1, heddle.JobOptions{Name: "pay"}))
+	}, func(s stage, a *actor, r staged) []string {
+		s.until(a, "ship#1/3")
+		r.end("orders/pay/ship")
+		r.cancelAt("orders/pay", false)
+		r.end("")
+		r.retry("orders/pay")
+		r.cancel()
+		return []string{r.end(""), r.retryWith(heddle.RetryOptions{}), r.post(bell, 1, heddle.PostOptions{Path: "orders/pay"})}
+	}), "cancelled, ok, ok, succeeded | ship#1/3"},
 	{"only its own path skips a handler, even after its failure was dismissed", operated(func(wf *heddle.Workflow, a *actor) {
 		b := wf.Batch("b")
 		b.Add(a.job("refund", thrice, "final")).After(b.Add(a.job("ship", thrice, "final")).On(heddle.Failed))

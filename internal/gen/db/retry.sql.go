@@ -260,20 +260,24 @@ func (q *Queries) NamesOfWorkflows(ctx context.Context, ids []uid.Workflow) ([]N
 }
 
 const nodesWithDecisions = `-- name: NodesWithDecisions :many
-SELECT r.id::uuid AS id, d.settled::int4[] AS settled, d.cancelled::int4[] AS cancelled
+SELECT r.id::uuid AS id, d.settled::int4[] AS settled, d.cancelled::int4[] AS cancelled, d.cancelled_since_repair::int4[] AS cancelled_since_repair
   FROM unnest($1::uuid[]) r (id) CROSS JOIN LATERAL (
     SELECT array_agg(a.node) FILTER (WHERE a.action IN ('give up', 'dismiss mark')) AS settled,
-           array_agg(a.node) FILTER (WHERE a.action IN ('cancel', 'force cancel') AND a.node > 0) AS cancelled
+           array_agg(a.node) FILTER (WHERE a.action IN ('cancel', 'force cancel') AND a.node > 0) AS cancelled,
+           array_agg(a.node) FILTER (WHERE a.action IN ('cancel', 'force cancel') AND a.node > 0 AND a.at > (
+               SELECT coalesce(max(i.at), '-infinity') FROM audit i WHERE i.workflow_id = r.id AND i.action IN ('retry', 'rerun'))) AS cancelled_since_repair
       FROM audit a WHERE a.workflow_id = r.id AND a.action IN ('give up', 'dismiss mark', 'cancel', 'force cancel') AND a.node IS NOT NULL) d
 `
 
 type NodesWithDecisionsRow struct {
-	ID        uid.Workflow
-	Settled   []int32
-	Cancelled []int32
+	ID                   uid.Workflow
+	Settled              []int32
+	Cancelled            []int32
+	CancelledSinceRepair []int32
 }
 
 // The nodes of some runs that a person has given up or cancelled. Only these, and the jobs inside them, can be resolved.
+// cancelled_since_repair are those whose cancel no retry or rerun of the run has followed.
 func (q *Queries) NodesWithDecisions(ctx context.Context, ids []uid.Workflow) ([]NodesWithDecisionsRow, error) {
 	rows, err := q.db.Query(ctx, nodesWithDecisions, ids)
 	if err != nil {
@@ -283,7 +287,12 @@ func (q *Queries) NodesWithDecisions(ctx context.Context, ids []uid.Workflow) ([
 	var items []NodesWithDecisionsRow
 	for rows.Next() {
 		var i NodesWithDecisionsRow
-		if err := rows.Scan(&i.ID, &i.Settled, &i.Cancelled); err != nil {
+		if err := rows.Scan(
+			&i.ID,
+			&i.Settled,
+			&i.Cancelled,
+			&i.CancelledSinceRepair,
+		); err != nil {
 			return nil, err
 		}
 		items = append(items, i)

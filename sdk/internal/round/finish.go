@@ -182,7 +182,7 @@ func (r *Round) endError(functionEnd *exit) *attempt.ControlError {
 			why.Err = errors.New("the flow was cancelled")
 		}
 	case functionEnd.kind != exitReturned:
-		why.Err = errors.New("the flow has undone its work after an earlier failure or cancel")
+		why.Err = errors.New("the flow has undone its work after an earlier failure or cancel; to start it over, retry it with the fresh option")
 	case control != nil && control.Ending == heddlev1.Ending_ENDING_CANCELLED:
 		why.Ending = control.Ending
 	default:

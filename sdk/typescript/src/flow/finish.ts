@@ -133,7 +133,9 @@ function reasonOfEnd({ state }: Round, end: Exit): { ending: Ending; cause: Erro
   if (end.type === "failed") {
     return { ending: state.stopping || controlOf(end.error)?.ending === cancelled ? cancelled : failed, cause: end.error };
   }
-  if (!state.stopping) return { ending: failed, cause: "the flow has undone its work after an earlier failure or cancellation" };
+  if (!state.stopping) {
+    return { ending: failed, cause: "the flow has undone its work after an earlier failure or cancellation; to start it over, retry it with the fresh option" };
+  }
   if (end.type === "stuck") return { ending: cancelled, cause: `the flow was cancelled while stuck on an error in its code: ${end.error.message}` };
   return { ending: cancelled, cause: "the flow was cancelled" };
 }
