@@ -188,9 +188,9 @@ SELECT x.workflow_id, x.node FROM flows x WHERE x.workflow_id = ANY(@ids::uuid[]
 -- name: ResolvedAmong :many
 -- Those of some jobs whose failure or cancel a person has resolved. This is the one definition of that. It holds if, for the job or for
 -- a batch or flow around it, somebody has since given up or dismissed the mark. It also holds if somebody has cancelled such a node
--- other than the root, and the job has ended because of that: it was running then, or the run had no retry or rerun before it
--- was stopped. A flow can take long to stop, and keeps only the start of its last round. After a reverted cancel, it would have
--- been stopped by FailFast or by a cancel of the run. So without FailFast, only the repairs before the run's cancel count.
+-- other than the root, and the job has ended because of that: it was running then, or the run had no retry or rerun before its end.
+-- A flow keeps only the start of its last round, and can take long to stop. If it was told to stop, and not by FailFast, a repair
+-- counts only if a cancel of the root has followed it. Without one, that repair cannot have restarted the flow.
 -- A failure after that cancel, as of an undo function, is not resolved.
 -- Each lookup in audit names one action. With a list of actions or nodes, Postgres scans all of the run's index entries. So it
 -- does by the primary key if most entries have the same action, unless the lookup is ordered by node.
@@ -212,8 +212,9 @@ WITH RECURSIVE run AS MATERIALIZED (
      WHERE d.actions IS NOT NULL
 ), job AS (
     SELECT r.id, n.node, coalesce(f.batch, 0) AS batch, f.outcome, f.finished_at, f.started_at, r.actions, r.own_actions, r.times,
-           CASE WHEN f.flags & (FlagFlow() | FlagStopped()) = FlagFlow() THEN coalesce(r.cancel_times[width_bucket(f.finished_at, r.cancel_times)], '-infinity')
-                ELSE f.finished_at END AS stopped_at
+           CASE WHEN f.flags & (FlagFlow() | FlagStopping() | FlagStopped()) = FlagFlow() | FlagStopping()
+                THEN coalesce(r.cancel_times[width_bucket(f.finished_at, r.cancel_times)], '-infinity')
+                ELSE f.finished_at END AS repairs_count_until
       FROM run r CROSS JOIN unnest(r.nodes) n (node)
      CROSS JOIN LATERAL (SELECT i.batch, i.outcome, i.flags, i.finished_at, CASE WHEN coalesce(i.flags, 0) & FlagFlow() = 0 THEN i.started_at END AS started_at
                            FROM finished_jobs i WHERE i.workflow_id = r.id AND i.node = n.node
@@ -232,8 +233,8 @@ WITH RECURSIVE run AS MATERIALIZED (
      WHERE o.node > 0
 ), decided AS (
     -- The latest decisions about each job, and about each node around the jobs.
-    SELECT u.id, u.batch, u.node, u.is_job, u.outcome, u.finished_at, u.started_at, u.stopped_at, u.times, d.settled_at, d.cancelled_at
-      FROM (SELECT j.id, j.batch, j.node, j.own_actions AS actions, true AS is_job, j.outcome, j.finished_at, j.started_at, j.stopped_at, j.times FROM job j
+    SELECT u.id, u.batch, u.node, u.is_job, u.outcome, u.finished_at, u.started_at, u.repairs_count_until, u.times, d.settled_at, d.cancelled_at
+      FROM (SELECT j.id, j.batch, j.node, j.own_actions AS actions, true AS is_job, j.outcome, j.finished_at, j.started_at, j.repairs_count_until, j.times FROM job j
             UNION ALL
             SELECT o.id, o.batch, o.node, o.actions, false, NULL, NULL, NULL, NULL, NULL FROM around o) u
      CROSS JOIN LATERAL (
@@ -244,13 +245,13 @@ WITH RECURSIVE run AS MATERIALIZED (
 )
 SELECT j.id::uuid AS id, j.node::int4 AS node
   -- The window gives each job the decisions about the nodes around it. A join would compare every job with every batch.
-  FROM (SELECT d.id, d.node, d.is_job, d.outcome, d.finished_at, d.started_at, d.stopped_at, d.times,
+  FROM (SELECT d.id, d.node, d.is_job, d.outcome, d.finished_at, d.started_at, d.repairs_count_until, d.times,
                greatest(d.settled_at, max(d.settled_at) FILTER (WHERE NOT d.is_job) OVER siblings) AS settled_at,
                greatest(d.cancelled_at, max(d.cancelled_at) FILTER (WHERE NOT d.is_job) OVER siblings) AS cancelled_at
           FROM decided d WINDOW siblings AS (PARTITION BY d.id, d.batch)) j
  WHERE j.is_job AND (
     j.settled_at > j.finished_at
-    OR CASE WHEN j.outcome = OutcomeCancelled() THEN j.started_at <= j.cancelled_at OR width_bucket(j.cancelled_at, j.times) >= width_bucket(j.stopped_at, j.times)
+    OR CASE WHEN j.outcome = OutcomeCancelled() THEN j.started_at <= j.cancelled_at OR width_bucket(j.cancelled_at, j.times) >= width_bucket(j.repairs_count_until, j.times)
             ELSE j.cancelled_at > j.finished_at END);
 
 -- name: MembersWithDecisions :many

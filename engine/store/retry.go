@@ -46,8 +46,8 @@ type runRetry struct {
 	omitted                         model.Omissions
 	// stopping has the stopping jobs that a person's cancellation may cover.
 	stopping []dag.ID
-	// isCancelledSinceRepair has the nodes that a person has cancelled since the latest retry or rerun of the run.
-	isCancelledSinceRepair map[dag.ID]bool
+	// isStillCancelled has the nodes whose own cancellation still holds, although a batch or run around them was cancelled too.
+	isStillCancelled map[dag.ID]bool
 	// hasBlockingDoubts is true if the run cannot succeed without the omitted emails in doubt.
 	hasBlockingDoubts bool
 	// refused says why nodes of the request, or targets, are not retried.

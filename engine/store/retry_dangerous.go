@@ -163,9 +163,9 @@ func (set *retrySet) omitResolved() error {
 	}
 	for _, row := range rows {
 		r := set.byID[row.ID]
-		r.isCancelledSinceRepair = map[dag.ID]bool{}
-		for _, number := range row.CancelledSinceRepair {
-			r.isCancelledSinceRepair[dag.ID(number)] = true
+		r.isStillCancelled = map[dag.ID]bool{}
+		for _, number := range row.StillCancelled {
+			r.isStillCancelled[dag.ID(number)] = true
 		}
 	}
 	if err := set.omitResolvedStopping(rows); err != nil {
@@ -244,7 +244,7 @@ func (r *runRetry) wantedAlthoughResolved() map[dag.ID]bool {
 }
 
 // dropBatchesCancelledFromOutside removes the batches from r.omittedBatches whose own cancellation a retry has reverted.
-// Such a batch is inside a cancelled one, has no resolved job, and was cancelled before the latest repair.
+// Such a batch is inside a cancelled one, has no resolved job, and was reached by a later cancel or by FailFast.
 func (r *runRetry) dropBatchesCancelledFromOutside() {
 	hasOmittedJob := map[dag.ID]bool{}
 	for i := 0; len(r.omittedBatches) > 0 && i < len(r.failures); i++ {
@@ -253,6 +253,7 @@ func (r *runRetry) dropBatchesCancelledFromOutside() {
 		}
 	}
 	r.omittedBatches = slices.DeleteFunc(r.omittedBatches, func(batch dag.ID) bool {
-		return !r.isCancelledSinceRepair[batch] && !hasOmittedJob[batch] && r.nodeOf(r.nodeOf(batch).Batch).Cancelled
+		isStillCancelled := r.isStillCancelled[batch] && !r.nodeOf(batch).Stopped
+		return !isStillCancelled && !hasOmittedJob[batch] && r.nodeOf(r.nodeOf(batch).Batch).Cancelled
 	})
 }

@@ -104,7 +104,7 @@ func (set *retrySet) omitResolvedStopping(decisions []db.NodesWithDecisionsRow) 
 	}
 	cancels, err := set.tx.queries().CancelsOfJobs(set.ctx, params)
 	for _, cancel := range cancels {
-		if r, id := set.byID[cancel.ID], dag.ID(cancel.Node); (cancel.NamesJob || r.isCancelledSinceRepair[id]) && r.isInTarget(id) {
+		if r, id := set.byID[cancel.ID], dag.ID(cancel.Node); (cancel.NamesJob || r.isStillCancelled[id]) && r.isInTarget(id) {
 			r.omittedStopping, r.refused[id] = append(r.omittedStopping, id), omittedError{model.OmittedResolved}
 			r.omitted[model.OmittedResolved]++
 		}

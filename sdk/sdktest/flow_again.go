@@ -123,7 +123,7 @@ func (r *Run) successor(spec *heddlev1.JobSpec, headers map[string]string) *Run 
 func (r *Run) rewind(id dag.ID, from *heddlev1.Call, accepted despite) error {
 	switch {
 	case r.sim.Node(id).State != dag.Ended:
-		return errors.New("the flow has not finished; to run it again from this call, first force-cancel it, which skips its undo functions")
+		return errors.New("the flow has not finished; to run it again from this call, wait until it has, or force-cancel it, which skips its undo functions")
 	case !flow.CanRewind(r.jobs[id].flow.calls, int(from.GetPlace())):
 		wayOut := "use RetryFresh to run the whole flow again"
 		if child := r.jobs[dag.ID(from.GetNode())]; child != nil && child.flow != nil && child.flow.mark.Problem {

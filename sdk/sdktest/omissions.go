@@ -3,6 +3,7 @@ package sdktest
 import (
 	"iter"
 	"slices"
+	"sort"
 	"strings"
 
 	"github.com/heddle-io/heddle/dag"
@@ -20,15 +21,26 @@ type auditEntry struct {
 	order, endsBefore int
 }
 
-func (a auditEntry) isRepair() bool { return a.kind == dag.Retry || a.kind == dag.Rerun }
-
 func (r *Run) audit(kind dag.Kind, id dag.ID, endsBefore int) {
-	r.commands++
-	entry := auditEntry{kind, r.commands, endsBefore}
-	r.jobs[id].audit = append(r.jobs[id].audit, entry)
-	if entry.isRepair() {
-		r.lastRepair = entry.order
+	entry := auditEntry{kind, len(r.commands) + 1, endsBefore}
+	r.commands, r.jobs[id].audit = append(r.commands, entry), append(r.jobs[id].audit, entry)
+}
+
+// hasRepairBetween reports whether the run had a retry or rerun between the commands with two orders.
+func (r *Run) hasRepairBetween(from, to int) bool {
+	return slices.ContainsFunc(r.commands, func(a auditEntry) bool {
+		return (a.kind == dag.Retry || a.kind == dag.Rerun) && from < a.order && a.order < to
+	})
+}
+
+// isStillCancelled reports whether a node has a cancellation of its own, and no repair followed by another cancellation.
+func (r *Run) isStillCancelled(id dag.ID) bool {
+	for _, a := range slices.Backward(r.commands) {
+		if a.kind == dag.Cancel {
+			return r.lastCancelOf(id) > 0 && !r.hasRepairBetween(r.lastCancelOf(id), a.order)
+		}
 	}
+	return false
 }
 
 // wasGivenUp reports whether somebody has given up a node since a job's end.
@@ -41,7 +53,6 @@ func (r *Run) wasGivenUp(id, job dag.ID) bool {
 // isResolved reports whether somebody has dealt with a failed or cancelled job.
 func (r *Run) isResolved(job dag.ID) bool {
 	var lastCancel, lastRunCancel int
-	var repairs []int
 	for id := range r.outwardsFrom(job) {
 		for _, a := range r.jobs[id].audit {
 			isAfterEnd := a.endsBefore >= r.jobs[job].endNumber
@@ -49,20 +60,19 @@ func (r *Run) isResolved(job dag.ID) bool {
 			switch {
 			case isAfterEnd && (isCancel || a.kind == dag.GiveUp):
 				return true
-			case isAfterEnd:
 			case isCancel:
 				lastCancel = max(lastCancel, a.order)
-			case a.kind == dag.Cancel:
+			case !isAfterEnd && a.kind == dag.Cancel:
 				lastRunCancel = a.order
-			case a.isRepair():
-				repairs = append(repairs, a.order)
 			}
 		}
 	}
-	// After a repair has reverted the cancellation, only FailFast or a cancellation of the run would have stopped the job.
 	n := r.sim.Node(job)
-	isReverted := slices.ContainsFunc(repairs, func(order int) bool { return order > lastCancel && (n.Stopped || order < lastRunCancel) })
-	return n.Outcome == dag.Cancelled && lastCancel > 0 && !isReverted
+	repairsCountUntil := lastRunCancel
+	if wasToldToStop := n.Stopping || n.Cancelled; !wasToldToStop || n.Stopped {
+		repairsCountUntil = 1 + sort.Search(len(r.commands), func(i int) bool { return r.commands[i].endsBefore >= r.jobs[job].endNumber })
+	}
+	return n.Outcome == dag.Cancelled && lastCancel > 0 && !r.hasRepairBetween(lastCancel, repairsCountUntil)
 }
 
 func saysMayHaveBeenDelivered(text string, codes ...string) bool {
@@ -164,16 +174,16 @@ func (r *Run) omittedNodes(target dag.ID) map[dag.ID]bool {
 	}
 	for _, n := range r.sim.Nodes() {
 		isStopping := !n.IsBatch && n.State != dag.Ended && (n.Cancelled || n.Stopping) && !n.RetryOwed
-		if isStopping && n.ID != target && r.lastCancelOf(n.ID) > min(r.lastCancelOf(dag.Root), r.lastRepair) {
+		if isStopping && n.ID != target && (r.lastCancelOf(n.ID) > r.lastCancelOf(dag.Root) || r.isStillCancelled(n.ID)) {
 			omitted[n.ID] = true // it is resolved once it has ended
 		}
 		if !isStopping && (n.IsBatch || !omitted[n.ID]) {
 			continue
 		}
 		for id := range r.outwardsFrom(n.Batch) {
-			// Inside a cancelled batch, and after a repair, only an omitted job shows that the cancellation was not reverted.
+			// Inside a cancelled batch, only an omitted job or the audit shows that no retry has reverted the cancellation.
 			if batch := r.sim.Node(id); batch.IsBatch && batch.Cancelled && r.wasCancelledItself(id, target) {
-				omitted[id] = omitted[id] || !isStopping || !r.sim.Node(batch.Batch).Cancelled || r.lastCancelOf(id) > r.lastRepair
+				omitted[id] = omitted[id] || !isStopping || !r.sim.Node(batch.Batch).Cancelled || (r.isStillCancelled(id) && !batch.Stopped)
 			}
 		}
 	}

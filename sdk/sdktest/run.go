@@ -53,8 +53,7 @@ type state struct {
 	until   time.Time            // with FreeOnFailure: until when it holds its key unless it fails
 	work    string               // what may join it
 
-	commands   int // the number of audit entries of all nodes
-	lastRepair int // the order of the latest retry or rerun among them
+	commands []auditEntry // the audit entries of all nodes
 }
 
 // job is what the engine knows of a node beyond the rules.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	heddle "github.com/heddle-io/heddle/sdk"
@@ -147,15 +148,15 @@ func undoBesideFailure(wf *heddle.Workflow, a *actor) {
 	wf.Batch("orders").Add(a.flow.Job(1, heddle.JobOptions{Name: "pay"}))
 }
 
-// retriedTwice cancels a node of undoBesideFailure. It retries the run while the flow is stopping, and again afterwards.
-func retriedTwice(path string, cancelsRun bool) flowPlay {
+// retriedThrice cancels a node of undoBesideFailure. It retries the run twice while the flow is stopping, and again afterwards.
+func retriedThrice(path string, cancelsRun bool) flowPlay {
 	return func(s stage, a *actor, r staged) []string {
 		first := make(chan string, 1)
 		a.meanwhile(func() {
 			if cancelsRun {
 				r.cancel()
 			}
-			first <- r.retryWith(heddle.RetryOptions{})
+			first <- r.retryWith(heddle.RetryOptions{}) + ", " + r.retryWith(heddle.RetryOptions{})
 		})
 		s.until(a, "ship#1/3")
 		r.send("wait", 1)
@@ -163,6 +164,36 @@ func retriedTwice(path string, cancelsRun bool) flowPlay {
 		r.cancelAt(path, false)
 		r.end("")
 		return []string{<-first, r.retryWith(heddle.RetryOptions{})}
+	}
+}
+
+// resumedAndCancelled cancels a flow, retries it by its path, and lets cancelAgain end it. It then retries the run.
+// The flow waits for a message, and cancels itself once if that is 0.
+func resumedAndCancelled(cancelAgain func(staged)) func(stage, *actor) []string {
+	return func(s stage, a *actor) []string {
+		var isRetried atomic.Bool
+		return operated(func(wf *heddle.Workflow, a *actor) {
+			a.function = func(f *heddle.Flow, a *actor, n int) (int, error) {
+				err := a.run(f, "ship")
+				if bell.Receive(f) == 0 && !isRetried.Load() {
+					return n, heddle.CancelSelf("no stock")
+				}
+				return n, err
+			}
+			wf.Batch("orders").Add(a.flow.Job(1, heddle.JobOptions{Name: "pay"}))
+		}, func(s stage, a *actor, r staged) []string {
+			s.until(a, "ship#1/3")
+			r.end("orders/pay/ship")
+			r.cancelAt("orders/pay", false)
+			r.end("")
+			r.retry("orders/pay")
+			cancelAgain(r)
+			end, _, _ := strings.Cut(r.end(""), ":")
+			isRetried.Store(true)
+			retry := r.retryWith(heddle.RetryOptions{})
+			r.post(bell, 1, heddle.PostOptions{Path: "orders/pay"}) // the flow may have finished already
+			return []string{end, retry}
+		})(s, a)
 	}
 }
 
@@ -191,29 +222,19 @@ var twiceSafetyCases = []twiceCase{
 		"refused, cancelled | ship#1/3 refund#1/3"},
 	{"a retry omits a batch that was cancelled individually while its flow is stopping", operated(slowUndo, retriedWhileUndoing("orders")),
 		"refused, cancelled | ship#1/3 refund#1/3"},
-	{"a flow stays resolved after a retry has omitted it", operated(undoBesideFailure, retriedTwice("orders/pay", false)),
-		"ok, ok, cancelled | ship#1/3 x#1/3 refund#1/3 x#2/4"},
-	{"a flow stays resolved after a retry has omitted its batch", operated(undoBesideFailure, retriedTwice("orders", false)),
-		"ok, ok, cancelled | ship#1/3 x#1/3 refund#1/3 x#2/4"},
-	{"a stopping flow stays resolved if its run is cancelled too", operated(undoBesideFailure, retriedTwice("orders/pay", true)),
-		"ok, ok, cancelled | ship#1/3 x#1/3 refund#1/3 x#2/4"},
-	{"a stopping batch stays resolved if its run is cancelled too", operated(undoBesideFailure, retriedTwice("orders", true)),
-		"ok, ok, cancelled | ship#1/3 x#1/3 refund#1/3 x#2/4"},
-	{"a flow is not resolved once a retry has reverted its cancellation", operated(func(wf *heddle.Workflow, a *actor) {
-		a.function = func(f *heddle.Flow, a *actor, _ int) (int, error) {
-			err := a.run(f, "ship")
-			return bell.Receive(f), err
-		}
-		wf.Batch("orders").Add(a.flow.Job(1, heddle.JobOptions{Name: "pay"}))
-	}, func(s stage, a *actor, r staged) []string {
-		s.until(a, "ship#1/3")
-		r.end("orders/pay/ship")
-		r.cancelAt("orders/pay", false)
-		r.end("")
-		r.retry("orders/pay")
-		r.cancel()
-		return []string{r.end(""), r.retryWith(heddle.RetryOptions{}), r.post(bell, 1, heddle.PostOptions{Path: "orders/pay"})}
-	}), "cancelled, ok, ok, succeeded | ship#1/3"},
+	{"a flow stays resolved after a retry has omitted it", operated(undoBesideFailure, retriedThrice("orders/pay", false)),
+		"ok, refused, ok, cancelled | ship#1/3 x#1/3 refund#1/3 x#2/4"},
+	{"a flow stays resolved after a retry has omitted its batch", operated(undoBesideFailure, retriedThrice("orders", false)),
+		"ok, refused, ok, cancelled | ship#1/3 x#1/3 refund#1/3 x#2/4"},
+	{"a stopping flow stays resolved if its run is cancelled too", operated(undoBesideFailure, retriedThrice("orders/pay", true)),
+		"ok, refused, ok, cancelled | ship#1/3 x#1/3 refund#1/3 x#2/4"},
+	{"a stopping batch stays resolved if its run is cancelled too", operated(undoBesideFailure, retriedThrice("orders", true)),
+		"ok, refused, ok, cancelled | ship#1/3 x#1/3 refund#1/3 x#2/4"},
+	{"a flow is not resolved if a retry has reverted its cancellation, and its run is cancelled", resumedAndCancelled(staged.cancel),
+		"cancelled, ok, succeeded | ship#1/3"},
+	{"a flow is not resolved if a retry has reverted its cancellation, and it cancels itself", resumedAndCancelled(func(r staged) {
+		r.post(bell, 0, heddle.PostOptions{Path: "orders/pay"})
+	}), "cancelled, ok, succeeded | ship#1/3"},
 	{"only its own path skips a handler, even after its failure was dismissed", operated(func(wf *heddle.Workflow, a *actor) {
 		b := wf.Batch("b")
 		b.Add(a.job("refund", thrice, "final")).After(b.Add(a.job("ship", thrice, "final")).On(heddle.Failed))

@@ -260,24 +260,29 @@ func (q *Queries) NamesOfWorkflows(ctx context.Context, ids []uid.Workflow) ([]N
 }
 
 const nodesWithDecisions = `-- name: NodesWithDecisions :many
-SELECT r.id::uuid AS id, d.settled::int4[] AS settled, d.cancelled::int4[] AS cancelled, d.cancelled_since_repair::int4[] AS cancelled_since_repair
+SELECT r.id::uuid AS id, d.settled::int4[] AS settled, d.cancelled::int4[] AS cancelled,
+       ARRAY(SELECT c.node FROM (SELECT unnest(d.cancelled) AS node, unnest(d.times) AS at) c
+              WHERE c.at > (SELECT coalesce(max(a.at), '-infinity') FROM unnest(ARRAY['retry', 'rerun']) w (action)
+                             CROSS JOIN LATERAL (SELECT i.at FROM audit i WHERE i.workflow_id = r.id AND i.action = w.action ORDER BY i.node OFFSET 0) a
+                             WHERE a.at < d.last_cancel))::int4[] AS still_cancelled
   FROM unnest($1::uuid[]) r (id) CROSS JOIN LATERAL (
     SELECT array_agg(a.node) FILTER (WHERE a.action IN ('give up', 'dismiss mark')) AS settled,
            array_agg(a.node) FILTER (WHERE a.action IN ('cancel', 'force cancel') AND a.node > 0) AS cancelled,
-           array_agg(a.node) FILTER (WHERE a.action IN ('cancel', 'force cancel') AND a.node > 0 AND a.at > (
-               SELECT coalesce(max(i.at), '-infinity') FROM audit i WHERE i.workflow_id = r.id AND i.action IN ('retry', 'rerun'))) AS cancelled_since_repair
+           array_agg(a.at) FILTER (WHERE a.action IN ('cancel', 'force cancel') AND a.node > 0) AS times,
+           max(a.at) FILTER (WHERE a.action IN ('cancel', 'force cancel')) AS last_cancel
       FROM audit a WHERE a.workflow_id = r.id AND a.action IN ('give up', 'dismiss mark', 'cancel', 'force cancel') AND a.node IS NOT NULL) d
 `
 
 type NodesWithDecisionsRow struct {
-	ID                   uid.Workflow
-	Settled              []int32
-	Cancelled            []int32
-	CancelledSinceRepair []int32
+	ID             uid.Workflow
+	Settled        []int32
+	Cancelled      []int32
+	StillCancelled []int32
 }
 
 // The nodes of some runs that a person has given up or cancelled. Only these, and the jobs inside them, can be resolved.
-// cancelled_since_repair are those whose cancel no retry or rerun of the run has followed.
+// A node can be cancelled because of its own cancel, or because a repair has reverted that and a later cancel has covered the node.
+// still_cancelled are those for which the second is impossible. See ResolvedAmong for the form of the lookup of the repairs.
 func (q *Queries) NodesWithDecisions(ctx context.Context, ids []uid.Workflow) ([]NodesWithDecisionsRow, error) {
 	rows, err := q.db.Query(ctx, nodesWithDecisions, ids)
 	if err != nil {
@@ -291,7 +296,7 @@ func (q *Queries) NodesWithDecisions(ctx context.Context, ids []uid.Workflow) ([
 			&i.ID,
 			&i.Settled,
 			&i.Cancelled,
-			&i.CancelledSinceRepair,
+			&i.StillCancelled,
 		); err != nil {
 			return nil, err
 		}

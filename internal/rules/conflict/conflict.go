@@ -186,7 +186,7 @@ func (r *Repair) refuseUnaccepted(jobs []Job) error {
 		refusal.Missing.add(job.Kind, job.Name)
 	}
 	refusal.text = fmt.Sprintf("this work has started after the failure, and a repair does not revert it: %s; that is harmless for an alert, but not for a refund; "+
-		"to repair the failure anyway, add the despite option (%s); otherwise, leave it as it is, or resolve it (give-up) unless it was skipped", strings.Join(described, ", "), Flags(refusal.Missing.List()))
+		"to repair the failure anyway, add the despite option (%s); otherwise, leave a skipped job as it is, and resolve a failed one (give-up)", strings.Join(described, ", "), Flags(refusal.Missing.List()))
 	return refusal
 }
 
