@@ -189,8 +189,8 @@ SELECT x.workflow_id, x.node FROM flows x WHERE x.workflow_id = ANY(@ids::uuid[]
 -- Those of some jobs whose failure or cancel a person has resolved. This is the one definition of that. It holds if, for the job or for
 -- a batch or flow around it, somebody has since given up or dismissed the mark. It also holds if somebody has cancelled such a node
 -- other than the root, and the job has ended because of that: it was running then, or the run had no retry or rerun before its end.
--- A flow keeps only the start of its last round, and can take long to stop. If it was told to stop, and not by FailFast, a repair
--- counts only if a cancel of the root has followed it. Without one, that repair cannot have restarted the flow.
+-- A flow keeps only the start of its last round, and can take long to stop. So if a cancel has stopped it, a repair counts only if a
+-- cancel of the root has followed it. That does not hold for a call without a cancel of its own, which its flow may have stopped.
 -- A failure after that cancel, as of an undo function, is not resolved.
 -- Each lookup in audit names one action. With a list of actions or nodes, Postgres scans all of the run's index entries. So it
 -- does by the primary key if most entries have the same action, unless the lookup is ordered by node.
@@ -212,7 +212,8 @@ WITH RECURSIVE run AS MATERIALIZED (
      WHERE d.actions IS NOT NULL
 ), job AS (
     SELECT r.id, n.node, coalesce(f.batch, 0) AS batch, f.outcome, f.finished_at, f.started_at, r.actions, r.own_actions, r.times,
-           CASE WHEN f.flags & (FlagFlow() | FlagStopping() | FlagStopped()) = FlagFlow() | FlagStopping()
+           f.flags & FlagCall() <> 0 AS is_call,
+           CASE WHEN f.flags & (FlagFlow() | FlagStopped()) = FlagFlow() AND f.flags & (FlagStopping() | FlagCancelled()) <> 0
                 THEN coalesce(r.cancel_times[width_bucket(f.finished_at, r.cancel_times)], '-infinity')
                 ELSE f.finished_at END AS repairs_count_until
       FROM run r CROSS JOIN unnest(r.nodes) n (node)
@@ -233,10 +234,11 @@ WITH RECURSIVE run AS MATERIALIZED (
      WHERE o.node > 0
 ), decided AS (
     -- The latest decisions about each job, and about each node around the jobs.
-    SELECT u.id, u.batch, u.node, u.is_job, u.outcome, u.finished_at, u.started_at, u.repairs_count_until, u.times, d.settled_at, d.cancelled_at
-      FROM (SELECT j.id, j.batch, j.node, j.own_actions AS actions, true AS is_job, j.outcome, j.finished_at, j.started_at, j.repairs_count_until, j.times FROM job j
+    SELECT u.id, u.batch, u.node, u.is_job, u.outcome, u.finished_at, u.started_at, u.times, d.settled_at, d.cancelled_at,
+           CASE WHEN u.is_call AND d.cancelled_at IS NULL THEN u.finished_at ELSE u.repairs_count_until END AS repairs_count_until
+      FROM (SELECT j.id, j.batch, j.node, j.own_actions AS actions, true AS is_job, j.outcome, j.finished_at, j.started_at, j.is_call, j.repairs_count_until, j.times FROM job j
             UNION ALL
-            SELECT o.id, o.batch, o.node, o.actions, false, NULL, NULL, NULL, NULL, NULL FROM around o) u
+            SELECT o.id, o.batch, o.node, o.actions, false, NULL, NULL, NULL, NULL, NULL, NULL FROM around o) u
      CROSS JOIN LATERAL (
         SELECT max(a.at) FILTER (WHERE w.action IN ('give up', 'dismiss mark')) AS settled_at,
                max(a.at) FILTER (WHERE w.action IN ('cancel', 'force cancel') AND u.node > 0) AS cancelled_at

@@ -16,8 +16,8 @@ SELECT r.id::uuid AS id, a.nodes::int4[] AS nodes, a.batches::int4[] AS batches,
 
 -- name: NodesWithDecisions :many
 -- The nodes of some runs that a person has given up or cancelled. Only these, and the jobs inside them, can be resolved.
--- A node can be cancelled because of its own cancel, or because a repair has reverted that and a later cancel has covered the node.
--- still_cancelled are those for which the second is impossible. See ResolvedAmong for the form of the lookup of the repairs.
+-- still_cancelled are the nodes with no repair between their own cancel and the run's latest cancel of any node.
+-- ResolvedAmong explains the form of the lookup of the repairs.
 SELECT r.id::uuid AS id, d.settled::int4[] AS settled, d.cancelled::int4[] AS cancelled,
        ARRAY(SELECT c.node FROM (SELECT unnest(d.cancelled) AS node, unnest(d.times) AS at) c
               WHERE c.at > (SELECT coalesce(max(a.at), '-infinity') FROM unnest(ARRAY['retry', 'rerun']) w (action)

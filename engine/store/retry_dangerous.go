@@ -244,7 +244,7 @@ func (r *runRetry) wantedAlthoughResolved() map[dag.ID]bool {
 }
 
 // dropBatchesCancelledFromOutside removes the batches from r.omittedBatches whose own cancellation a retry has reverted.
-// Such a batch is inside a cancelled one, has no resolved job, and was reached by a later cancel or by FailFast.
+// Such a batch is inside a cancelled one, has no resolved job, and may have been reached by a later cancel or by FailFast.
 func (r *runRetry) dropBatchesCancelledFromOutside() {
 	hasOmittedJob := map[dag.ID]bool{}
 	for i := 0; len(r.omittedBatches) > 0 && i < len(r.failures); i++ {

@@ -69,7 +69,8 @@ func (r *Run) isResolved(job dag.ID) bool {
 	}
 	n := r.sim.Node(job)
 	repairsCountUntil := lastRunCancel
-	if wasToldToStop := n.Stopping || n.Cancelled; !wasToldToStop || n.Stopped {
+	mayBeStoppedByItsFlow := n.Flow && n.Call && r.lastCancelOf(job) == 0
+	if wasToldToStop := n.Stopping || n.Cancelled; !wasToldToStop || n.Stopped || mayBeStoppedByItsFlow {
 		repairsCountUntil = 1 + sort.Search(len(r.commands), func(i int) bool { return r.commands[i].endsBefore >= r.jobs[job].endNumber })
 	}
 	return n.Outcome == dag.Cancelled && lastCancel > 0 && !r.hasRepairBetween(lastCancel, repairsCountUntil)

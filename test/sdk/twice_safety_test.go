@@ -230,6 +230,22 @@ var twiceSafetyCases = []twiceCase{
 		"ok, refused, ok, cancelled | ship#1/3 x#1/3 refund#1/3 x#2/4"},
 	{"a stopping batch stays resolved if its run is cancelled too", operated(undoBesideFailure, retriedThrice("orders", true)),
 		"ok, refused, ok, cancelled | ship#1/3 x#1/3 refund#1/3 x#2/4"},
+	{"a force-cancelled flow stays resolved if another job is retried during its step", operated(func(wf *heddle.Workflow, a *actor) {
+		a.function = func(f *heddle.Flow, a *actor, n int) (int, error) {
+			bell.Receive(f)
+			return n, errors.Join(a.step(f, "charge", "meanwhile+hang", "ok"), a.run(f, "ship"))
+		}
+		wf.Add(a.job("x", thrice, "final", "ok"))
+		wf.Batch("orders").Add(a.flow.Job(1, heddle.JobOptions{Name: "pay"}))
+	}, func(s stage, a *actor, r staged) []string {
+		a.meanwhile(func() {
+			r.cancelAt("orders/pay", true)
+			r.retry("x")
+		})
+		r.end("x")
+		r.post(bell, 1, heddle.PostOptions{Path: "orders/pay"})
+		return retriesAfter(nil, heddle.RetryOptions{})(s, a, r)
+	}), "ok, cancelled | x#1/3 charge x#2/4"},
 	{"a flow is not resolved if a retry has reverted its cancellation, and its run is cancelled", resumedAndCancelled(staged.cancel),
 		"cancelled, ok, succeeded | ship#1/3"},
 	{"a flow is not resolved if a retry has reverted its cancellation, and it cancels itself", resumedAndCancelled(func(r staged) {

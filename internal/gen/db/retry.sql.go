@@ -281,8 +281,8 @@ type NodesWithDecisionsRow struct {
 }
 
 // The nodes of some runs that a person has given up or cancelled. Only these, and the jobs inside them, can be resolved.
-// A node can be cancelled because of its own cancel, or because a repair has reverted that and a later cancel has covered the node.
-// still_cancelled are those for which the second is impossible. See ResolvedAmong for the form of the lookup of the repairs.
+// still_cancelled are the nodes with no repair between their own cancel and the run's latest cancel of any node.
+// ResolvedAmong explains the form of the lookup of the repairs.
 func (q *Queries) NodesWithDecisions(ctx context.Context, ids []uid.Workflow) ([]NodesWithDecisionsRow, error) {
 	rows, err := q.db.Query(ctx, nodesWithDecisions, ids)
 	if err != nil {
