@@ -129,7 +129,7 @@ func (d *decider) replacedByRerun(e *Event) (replaced []nodeIndex, err error) {
 		if !loaded {
 			continue
 		}
-		if n := &d.nodes[node]; n.isUnderWay() && (len(e.WithReplaced) > 0 || !(n.Replaced || d.canResetWaiting(node))) {
+		if n := &d.nodes[node]; n.isUnderWay() && !n.Replaced && (len(e.WithReplaced) > 0 || !d.canResetWaiting(node)) {
 			return nil, refused("%s has not finished, and the rerun would add a duplicate of it; wait for it to finish, or cancel it", label(n))
 		}
 		replaced = append(replaced, node)

@@ -155,6 +155,12 @@ func (s *attemptSearch) followsStart(node nodeIndex, item ID) bool {
 					return true
 				}
 			}
+		} else if n.IsBatch { // no member has had an attempt, but somebody may have cancelled one
+			for id := range concat(s.d.retryCandidatesOf(node)) {
+				if s.isOrPrecedes(id, item) {
+					return true
+				}
+			}
 		}
 		for _, a := range s.addedBy[n.ID] {
 			for id := a.First; id <= a.Last; id++ {

@@ -322,9 +322,11 @@ func (p *pipeline) checkAddedJobsBlockRerun(adder dag.ID) error {
 
 // The engine lists the jobs that earlier commands have replaced in every later rerun of their run.
 func TestARunningJobThatWasReplacedEarlierRefusesNoRerun(t *testing.T) {
-	p := played(t, "a b", "a> x:a b+")
-	_, err := p.sim.Apply(dag.Event{Kind: dag.Rerun, Node: p.id("b"), Replaced: []dag.ID{p.id("a")}})
-	if err := errors.Join(err, p.expect("a=N,b=R")); err != nil {
-		t.Error(err)
+	for _, largeBatches := range [][]dag.ID{nil, {dag.Root}} {
+		p := played(t, "a b", "a> x:a b+")
+		_, err := p.sim.Apply(dag.Event{Kind: dag.Rerun, Node: p.id("b"), Replaced: []dag.ID{p.id("a")}, WithReplaced: largeBatches})
+		if err := errors.Join(err, p.expect("a=N,b=R")); err != nil {
+			t.Errorf("with replaced jobs in the large batches %v: %v", largeBatches, err)
+		}
 	}
 }

@@ -30,7 +30,8 @@ SELECT n.node, n.batch FROM r CROSS JOIN LATERAL (
 -- under_way is one of those that is released, or 0.
 SELECT n.batch::int4 AS batch, n.outcome::int2 AS outcome, count(*)::int4 AS jobs, coalesce(min(n.node) FILTER (WHERE n.is_under_way), 0)::int4 AS under_way
   FROM (SELECT unnest(@los::int4[]) AS lo, unnest(@his::int4[]) AS hi) r CROSS JOIN LATERAL (
-    SELECT j.node, j.batch, OutcomeNone()::int2 AS outcome, j.route + 0 > 0 AND (j.state + 0 = StateReleased() OR coalesce(j.flags, 0) & (FlagReleased() | FlagParked()) <> 0) AS is_under_way
+    SELECT j.node, j.batch, OutcomeNone()::int2 AS outcome,
+           j.route + 0 > 0 AND coalesce(j.flags, 0) & FlagReplaced() = 0 AND (j.state + 0 = StateReleased() OR coalesce(j.flags, 0) & (FlagReleased() | FlagParked()) <> 0) AS is_under_way
       FROM jobs j WHERE j.workflow_id = @id AND j.node BETWEEN r.lo AND r.hi
     UNION ALL
     SELECT f.node, f.batch, f.outcome, false FROM finished_jobs f

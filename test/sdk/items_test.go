@@ -171,6 +171,26 @@ func TestCorrectingADigestSparesTheUsersWhoWereGivenUp(t *testing.T) {
 	s.wantEmails("2=good")
 }
 
+func TestCorrectingSparesAnItemWhoseLaterBatchHasACancelledJob(t *testing.T) {
+	s := newDigestScene(t)
+	s.work(heddle.WorkerConfig{}, func(w *heddle.Worker) {
+		s.render.Handle(w, func(context.Context, int) (string, error) { return "", nil })
+	})
+	wf := heddle.NewWorkflow("reminders")
+	for user := range 2 {
+		item := wf.Batch(fmt.Sprint("u", user))
+		later := item.Batch("later")
+		later.After(item.Add(s.send.Job(user)).After(item.Add(s.render.Job(user))))
+		later.Batch("reminders").Add(s.send.Job(user))
+	}
+	run := s.submit(wf)
+	s.until("the renders have finished", func() bool { return s.count(`SELECT count(*) FROM finished_jobs WHERE name = 'render'`) == 2 })
+	s.ok(run.Cancel(s.ctx, "u0/later/reminders/send"))
+	if done := s.operated(s.c.RerunJobs(s.ctx, heddle.JobFilter{Kind: "render"}, heddle.RerunJobsOptions{Unstarted: true})); done.Changed != 1 || done.PassedOver != 1 {
+		t.Errorf("the rerun has the result %+v, want 1 changed and 1 passed over", done)
+	}
+}
+
 func TestCorrectingStagesThatAreSeparateBatches(t *testing.T) {
 	s := newDigestScene(t)
 	s.ok(s.c.PauseQueue(s.ctx, "mail"))

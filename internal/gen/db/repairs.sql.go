@@ -119,7 +119,8 @@ func (q *Queries) ConnectedNodes(ctx context.Context, arg ConnectedNodesParams) 
 const countReplaceable = `-- name: CountReplaceable :many
 SELECT n.batch::int4 AS batch, n.outcome::int2 AS outcome, count(*)::int4 AS jobs, coalesce(min(n.node) FILTER (WHERE n.is_under_way), 0)::int4 AS under_way
   FROM (SELECT unnest($1::int4[]) AS lo, unnest($2::int4[]) AS hi) r CROSS JOIN LATERAL (
-    SELECT j.node, j.batch, 0::int2 AS outcome, j.route + 0 > 0 AND (j.state + 0 = 1 OR coalesce(j.flags, 0) & (256 | 8192) <> 0) AS is_under_way
+    SELECT j.node, j.batch, 0::int2 AS outcome,
+           j.route + 0 > 0 AND coalesce(j.flags, 0) & 16 = 0 AND (j.state + 0 = 1 OR coalesce(j.flags, 0) & (256 | 8192) <> 0) AS is_under_way
       FROM jobs j WHERE j.workflow_id = $3 AND j.node BETWEEN r.lo AND r.hi
     UNION ALL
     SELECT f.node, f.batch, f.outcome, false FROM finished_jobs f
