@@ -180,6 +180,19 @@ func TestACancellationThatARerunHasRevertedResolvesNothing(t *testing.T) {
 	scene.wantRuns("x, a b")
 }
 
+func TestAnOmittedStoppingJobHidesNoFailureOfALargeBatch(t *testing.T) {
+	t.Parallel()
+	s := openStore(t)
+	reign := newReign(t, s)
+	scene := newRetryScene(t, s, reign, "B(a b c d)", "a- b- c> d> c:c c:d", 1)
+	_, _, err := s.Retry(t.Context(), reign, scene.id, model.Retry{}, scene.held())
+	scene.ok(err)
+	for _, stopping := range scene.nodes("c d") {
+		scene.ok(scene.report(dag.Event{Node: stopping, Outcome: dag.Cancelled}))
+	}
+	scene.wantRuns("a b")
+}
+
 func TestAStoppingEmailIsNotRestartedIfItEndsInDoubt(t *testing.T) {
 	t.Parallel()
 	s := openStore(t)
