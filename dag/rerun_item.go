@@ -155,8 +155,9 @@ func (s *attemptSearch) followsStart(node nodeIndex, item ID) bool {
 					return true
 				}
 			}
-		} else if n.IsBatch { // no member has had an attempt, but somebody may have cancelled one
-			for id := range concat(s.d.retryCandidatesOf(node)) {
+		} else if n.IsBatch { // no member has had an attempt, but somebody may have cancelled one, or a job after one
+			members := slices.Collect(concat(s.d.retryCandidatesOf(node)))
+			for _, id := range slices.AppendSeq(members, s.d.connectedMembersOf(node)) {
 				if s.isOrPrecedes(id, item) {
 					return true
 				}

@@ -190,7 +190,7 @@ SELECT x.workflow_id, x.node FROM flows x WHERE x.workflow_id = ANY(@ids::uuid[]
 -- a batch or flow around it, somebody has since given up or dismissed the mark. It also holds if somebody has cancelled such a node
 -- other than the root, and the job has ended because of that: it was running then, or the run had no retry or rerun before its end.
 -- A flow keeps only the start of its last round, and can take long to stop. So if a cancel has stopped it, a repair counts only if a
--- cancel of the root has followed it. That does not hold for a call without a cancel of its own, which its flow may have stopped.
+-- cancel of the root has followed it. A call with no cancel of its own may have been stopped by its flow, so all repairs count for it.
 -- A failure after that cancel, as of an undo function, is not resolved.
 -- Each lookup in audit names one action. With a list of actions or nodes, Postgres scans all of the run's index entries. So it
 -- does by the primary key if most entries have the same action, unless the lookup is ordered by node.

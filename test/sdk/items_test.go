@@ -177,17 +177,19 @@ func TestCorrectingSparesAnItemWhoseLaterBatchHasACancelledJob(t *testing.T) {
 		s.render.Handle(w, func(context.Context, int) (string, error) { return "", nil })
 	})
 	wf := heddle.NewWorkflow("reminders")
-	for user := range 2 {
+	for user := range 3 {
 		item := wf.Batch(fmt.Sprint("u", user))
 		later := item.Batch("later")
 		later.After(item.Add(s.send.Job(user)).After(item.Add(s.render.Job(user))))
-		later.Batch("reminders").Add(s.send.Job(user))
+		reminder := later.Batch("reminders").Add(s.send.Job(user))
+		item.Add(s.send.Job(user, heddle.JobOptions{Name: "last"})).After(reminder)
 	}
 	run := s.submit(wf)
-	s.until("the renders have finished", func() bool { return s.count(`SELECT count(*) FROM finished_jobs WHERE name = 'render'`) == 2 })
+	s.until("the renders have finished", func() bool { return s.count(`SELECT count(*) FROM finished_jobs WHERE name = 'render'`) == 3 })
 	s.ok(run.Cancel(s.ctx, "u0/later/reminders/send"))
-	if done := s.operated(s.c.RerunJobs(s.ctx, heddle.JobFilter{Kind: "render"}, heddle.RerunJobsOptions{Unstarted: true})); done.Changed != 1 || done.PassedOver != 1 {
-		t.Errorf("the rerun has the result %+v, want 1 changed and 1 passed over", done)
+	s.ok(run.Cancel(s.ctx, "u1/last"))
+	if done := s.operated(s.c.RerunJobs(s.ctx, heddle.JobFilter{Kind: "render"}, heddle.RerunJobsOptions{Unstarted: true})); done.Changed != 1 || done.PassedOver != 2 {
+		t.Errorf("the rerun has the result %+v, want 1 changed and 2 passed over", done)
 	}
 }
 
