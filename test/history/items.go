@@ -27,6 +27,9 @@ func (p *player) drawRerun(m move) move {
 	}
 	m.target, m.unstarted = pick(p.dice, rootNumber, p.nodes.numberOf(target.spec.batch)), p.chance(50)
 	m.filter = heddle.JobFilter{Kind: jobKind.Name(), Batch: m.target, States: pick(p.dice, nil, []heddle.State{target.state})}
+	if !target.isFinished() { // in a race, the target is still being cancelled
+		m.filter.States = nil
+	}
 	return m
 }
 
