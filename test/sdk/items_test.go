@@ -189,7 +189,7 @@ func TestCorrectingSparesAnItemWhoseLaterBatchHasACancelledJob(t *testing.T) {
 	s.ok(run.Cancel(s.ctx, "u0/later/reminders/send"))
 	s.ok(run.Cancel(s.ctx, "u1/last"))
 	if done := s.operated(s.c.RerunJobs(s.ctx, heddle.JobFilter{Kind: "render"}, heddle.RerunJobsOptions{Unstarted: true})); done.Changed != 1 || done.PassedOver != 2 {
-		t.Errorf("the rerun has the result %+v, want 1 changed and 2 passed over", done)
+		t.Errorf("the rerun returned %+v, want 1 job rerun and 2 omitted", done)
 	}
 }
 
